@@ -36,6 +36,7 @@ export const MODULES = {
   "server/state-machine": { layer: 1, pure: true, beside: ["shared/wire"] },
   "client/placement": { layer: 1, pure: true, beside: ["shared/wire"] },
   "shared/arguments": { layer: 0, pure: true },
+  "shared/collections": { layer: 0, pure: true },
 };
 
 /** Files directly in src/ that are the package's entry points, above all layers; the others there are layer 0 and pure. */

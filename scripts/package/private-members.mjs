@@ -5,7 +5,7 @@
 // members, because applications print them.
 import { requireTool } from "./project.mjs";
 
-const INTERNAL = /\/src\/(server|shared\/grpc|shared\/wire)\/.*\.ts$/;
+const INTERNAL = /\/src\/(server|shared\/collections|shared\/grpc|shared\/wire)\/.*\.ts$/;
 const EXCLUDED = /\/member\/(access\/|sharing\/|thread\/(embedded-store|worker-script))/;
 
 export const plainPrivateMembers = {

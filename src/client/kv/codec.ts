@@ -12,7 +12,7 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { parseExact, stringifyExact } from "../../shared/arguments/json.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { byteString, byteStringOfText, bytesOf, textOf } from "../../shared/wire/byte-string.ts";
+import { byteString, byteStringOfText, bytesOf, isShortAscii, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { malformed, notJson, notText } from "./errors.ts";
 
@@ -52,6 +52,9 @@ export interface SchemaIssue {
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
+/** For the `decode` function of a JSON codec, its equivalent for text. It saves converting ASCII to bytes and back. */
+const textDecoders = new WeakMap<object, (value: string) => unknown>();
+
 /** A codec for raw bytes. */
 export const bytes: Codec<Uint8Array> = {
   encode: (value) => value,
@@ -80,22 +83,22 @@ export const plain: Codec<Encoded, string> = { encode: (value) => value, decode:
 export function json<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, Out> {
   if (schema !== undefined)
     is.objectWith("a Standard Schema (zod, valibot, ...)", "~standard")(schema, "json", "schema");
+  const checked = (read: unknown): Out => (schema === undefined ? (read as Out) : validate(schema, read, "in the store"));
+  const decode = (value: Uint8Array): Out => checked(parseJson(value));
+  textDecoders.set(decode, (value) => checked(parseJson(value)));
   return {
     encode(value) {
       if (schema !== undefined) validate(schema, value, "to be written");
       return stringifyExact(value, "json codec", "value");
     },
-    decode(value) {
-      const read = parseJson(value);
-      return schema === undefined ? (read as Out) : validate(schema, read, "in the store");
-    },
+    decode,
   };
 }
 
 /** @throws QuorateError `NOT_JSON` */
-export function parseJson(value: Uint8Array): unknown {
+export function parseJson(value: Encoded): unknown {
   try {
-    return parseExact(decoder.decode(value));
+    return parseExact(typeof value === "string" ? value : decoder.decode(value));
   } catch (error) {
     throw notJson(error);
   }
@@ -136,6 +139,8 @@ export function encodeWith<In>(codec: Codec<In, unknown>, value: In): ByteString
 }
 
 export function decodeWith<Out>(codec: Codec<never, Out>, value: ByteString): Out {
+  const decodeText = textDecoders.get((codec as { readonly decode: object }).decode);
+  if (decodeText !== undefined && isShortAscii(value)) return decodeText(value) as Out;
   return codec.decode(bytesOf(value));
 }
 

@@ -10,7 +10,7 @@ import type { CommandResult } from "../state-machine/keyspace.ts";
 import { type BatchName, batchWeight, decodeForward, encodeBatch, type Forwarded, forwardHeader } from "./batch.ts";
 import type { ProposeOptions } from "./face.ts";
 import type { ReplicaOptions } from "./options.ts";
-import { PendingMap } from "./pending-map.ts";
+import { PendingMap } from "../../shared/collections/pending-map.ts";
 import { Forwards, Proposals } from "./proposals.ts";
 import { decodeWatcherHint, WatcherHint } from "./watcher-hint.ts";
 

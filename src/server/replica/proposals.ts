@@ -19,7 +19,7 @@ import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
 import { MAX_BATCH_BYTES, sizeInBatch } from "./batch.ts";
 import type { ProposeOptions } from "./face.ts";
-import { PendingMap } from "./pending-map.ts";
+import { PendingMap } from "../../shared/collections/pending-map.ts";
 
 export interface PendingCommand {
   readonly command: Uint8Array;

@@ -6,7 +6,7 @@
  */
 import type { QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
-import { PendingMap } from "./pending-map.ts";
+import { PendingMap } from "../../shared/collections/pending-map.ts";
 
 interface Waiter {
   readonly done: (error: QuorateError | null) => void;

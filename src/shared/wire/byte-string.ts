@@ -108,7 +108,7 @@ const NOT_ASCII = /[\u0080-\uffff]/;
 const MAX_SCANNED = 1024;
 
 /** ASCII text is its own UTF-8 encoding. */
-function isShortAscii(string: string): boolean {
+export function isShortAscii(string: string): boolean {
   return string.length <= MAX_SCANNED && !NOT_ASCII.test(string);
 }
 

@@ -9,6 +9,7 @@
  */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
+import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { reasonOf } from "../../kv/reason.ts";
 import { comparison, putOp } from "../../kv/requests.ts";
@@ -53,8 +54,8 @@ export class Consumer<T> implements AsyncDisposable {
   readonly #lanes: Lanes;
   readonly #pause: PauseState;
   readonly #ready: Delivery<T>[] = [];
-  /** Handed out, and not settled. */
-  readonly #received = new Set<Delivery<T>>();
+  readonly #unsettled = new PendingMap<Delivery<T>>();
+  #deliveries = 0;
   readonly #closing = new AbortController();
   /** Who waits for a message, the longest first. */
   readonly #receivers: (() => void)[] = [];
@@ -166,7 +167,6 @@ export class Consumer<T> implements AsyncDisposable {
       // It may have been lost while it waited here.
       if (next?.held !== true) continue;
       next.taken();
-      this.#received.add(next);
       return next;
     }
     return undefined;
@@ -197,7 +197,7 @@ export class Consumer<T> implements AsyncDisposable {
   /** Closes the consumer and also releases received but unsettled messages for redelivery. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
-    await Promise.allSettled([...this.#received].map((message) => message.retry()));
+    await Promise.allSettled([...this.#unsettled.values()].map((message) => message.retry()));
   }
 
   get #clock() {
@@ -364,12 +364,12 @@ export class Consumer<T> implements AsyncDisposable {
     const { layout, sessions, decode, attempts } = this.#parts;
     const { claim, found, fence, condition, inLine, begun } = held;
     let over = false;
-    let delivery: Delivery<T> | null = null;
+    const id = this.#deliveries++;
     const onEnd = (how: Ended): void => {
       if (over) return;
       over = true;
       forget();
-      if (delivery !== null) this.#received.delete(delivery);
+      this.#unsettled.delete(id);
       ended(how);
     };
     let forget = (): void => undefined;
@@ -396,9 +396,10 @@ export class Consumer<T> implements AsyncDisposable {
         await this.#bury(parts, `the message cannot be read: ${reasonOf(error)}`);
         return;
       }
-      delivery = new Delivery(parts, value);
+      const delivery = new Delivery(parts, value);
       // Lines go on until their message is there: by then, nobody may look for it any more.
       if (this.closing || this.#pause.isPaused) return await delivery.unused();
+      if (!over) this.#unsettled.set(id, delivery);
       this.#ready.push(delivery);
       this.#receivers.shift()?.();
     } catch (error) {

@@ -6,6 +6,7 @@
 import { QuorateError } from "../../../errors.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { type RetryPolicy, retryDelayMs } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -64,7 +65,7 @@ export class TaskWorker implements AsyncDisposable {
   readonly ended: Promise<void>;
   readonly #parts: TaskWorkerParts;
   readonly #handler: Handler;
-  readonly #running = new Map<string, Attempt<unknown>>();
+  readonly #running = new PendingMap<Attempt<unknown>, string>();
   readonly #cancelled = new Set<string>();
   readonly #stop = new AbortController();
   readonly #counts = { done: 0, failed: 0, cancelled: 0, retried: 0 };

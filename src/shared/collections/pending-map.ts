@@ -5,26 +5,26 @@
  * point to their values, so each request, with its stream and buffers, would survive until a full collection. Here the
  * tables point to cells, which are emptied on deletion.
  */
-export class PendingMap<V extends object> {
-  readonly #cells = new Map<number, { value: V | undefined }>();
+export class PendingMap<V extends object, K extends number | string = number> {
+  readonly #cells = new Map<K, { value: V | undefined }>();
 
   get size(): number {
     return this.#cells.size;
   }
 
-  has(key: number): boolean {
+  has(key: K): boolean {
     return this.#cells.has(key);
   }
 
-  get(key: number): V | undefined {
+  get(key: K): V | undefined {
     return this.#cells.get(key)?.value;
   }
 
-  set(key: number, value: V): void {
+  set(key: K, value: V): void {
     this.#cells.set(key, { value });
   }
 
-  delete(key: number): boolean {
+  delete(key: K): boolean {
     const cell = this.#cells.get(key);
     if (cell === undefined) return false;
     cell.value = undefined;
@@ -35,11 +35,15 @@ export class PendingMap<V extends object> {
     this.#cells.clear();
   }
 
+  keys(): Iterable<K> {
+    return this.#cells.keys();
+  }
+
   *values(): Generator<V, void, undefined> {
     for (const { value } of this.#cells.values()) yield value as V;
   }
 
-  *[Symbol.iterator](): Generator<[number, V], void, undefined> {
+  *[Symbol.iterator](): Generator<[K, V], void, undefined> {
     for (const [key, { value }] of this.#cells) yield [key, value as V];
   }
 }
