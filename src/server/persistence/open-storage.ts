@@ -14,6 +14,7 @@ import {
 } from "./identity.ts";
 import { reaffirm } from "./reaffirm.ts";
 import { type RecoveredGroup, type RecoveredLog, recoverLog } from "./recover.ts";
+import { removeRecycled } from "./recycled-segments.ts";
 import { sequenceOf } from "./segment.ts";
 import { Snapshots } from "./snapshots.ts";
 import type { GroupStorage, Storage, StorageEvents, StorageIdentity } from "./storage.ts";
@@ -105,6 +106,7 @@ async function open(
     identity,
     barrier: () => links.wal?.barrier() ?? Promise.resolve(),
     failed: (error) => links.wal?.fail(error),
+    full: () => links.wal?.freeSpace(),
   });
   const loaded = await snapshots.load();
   const hint = known !== null && sameIdentity(known.identity, identity) ? known.hint : null;
@@ -122,6 +124,7 @@ async function open(
     for (const finding of findings) logger.warn({ group, directory }, finding);
   }
   await snapshots.tidy();
+  await removeRecycled(disk, `${directory}/${logName}`);
 
   const tail = await TailFile.open(disk, directory, identity, known);
   const resets = [...groups].filter(([, group]) => group.reset).map(([id]) => id);

@@ -11,6 +11,7 @@ import { append } from "./append.ts";
 import { BatchEncoder, commitRecordBytes } from "./batch.ts";
 import { storageFailed } from "./fault.ts";
 import { CheckpointFlag, type LogRecord, RecordType, ResetKind } from "./record.ts";
+import { RecycledSegments } from "./recycled-segments.ts";
 import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } from "./segment.ts";
 import { type SpareEvents, SpareSegment, zeroPieces } from "./spare.ts";
 import type { StorageIdentity } from "./storage.ts";
@@ -57,8 +58,10 @@ interface Active {
   readonly path: string;
   readonly file: DiskFile;
   readonly seed: number;
-  /** Bytes that were zeroed ahead. */
+  /** Bytes that were allocated ahead. */
   readonly capacity: number;
+  /** Whether old records follow `offset`, instead of zeros. */
+  readonly isRecycled: boolean;
   readonly highest: Map<GroupId, number>;
   /** Where the next batch goes. */
   offset: number;
@@ -92,6 +95,8 @@ export interface ChainContext {
 export class SegmentChain {
   readonly #context: ChainContext;
   readonly #spare: SpareSegment;
+  readonly #recycled: RecycledSegments;
+  #isFull = false;
   readonly #encoder: BatchEncoder = new BatchEncoder();
   readonly #sealed: Sealed[];
   readonly #checkpoints: Map<GroupId, Checkpoint>;
@@ -123,14 +128,21 @@ export class SegmentChain {
       if (this.#active === null) return 1;
       return this.#averageBatchBytes >= largeBatchBytes ? 0 : this.#active.offset / this.#active.capacity;
     };
-    this.#spare = new SpareSegment(context.disk, context.clock, context.directory, usage, events);
+    const failed = (error: unknown): void => events.failed(error);
+    const full = (isFull: boolean): void => {
+      this.#isFull = isFull;
+      if (isFull) this.freeSpace();
+      events.full(isFull);
+    };
+    this.#recycled = new RecycledSegments(context, failed);
+    this.#spare = new SpareSegment(context.disk, context.clock, context.directory, usage, { full, failed });
     this.#prepareSpare(hastyBytes);
   }
 
   /** Bytes of all segments on disk. */
   get bytes(): number {
     const active = this.#active === null ? 0 : Math.max(this.#active.capacity, this.#active.offset);
-    return this.#sealed.reduce((sum, { bytes }) => sum + bytes, active + this.#spare.bytes);
+    return this.#sealed.reduce((sum, { bytes }) => sum + bytes, active + this.#spare.bytes + this.#recycled.bytes);
   }
 
   /** How far the log is durable. */
@@ -173,14 +185,29 @@ export class SegmentChain {
       if (oldest === undefined || (this.#active === null && this.#sealed.length === 1)) break;
       if (![...oldest.highest].every(([id, index]) => index <= (this.#released.get(id) ?? 0))) break;
       this.#sealed.shift();
+      const isReusable = !this.#isFull && oldest.bytes >= this.#context.segmentBytes;
+      if (isReusable && (await this.#recycled.keep(oldest))) continue;
       removed = true;
       await disk.remove(oldest.path);
     }
     if (removed) await disk.syncDirectory(directory);
   }
 
+  /** Starts to delete the segments that were kept for reuse. */
+  freeSpace(): void {
+    void this.#recycled.clear();
+  }
+
+  /** After the last write: cuts off old records, which recovery would report as a torn batch. */
+  async trim(): Promise<void> {
+    if (this.#active?.isRecycled !== true) return;
+    await this.#active.file.truncate(this.#active.offset);
+    await this.#active.file.sync();
+  }
+
   async close(): Promise<void> {
     await this.#spare.close();
+    await this.#recycled.clear();
     await this.#active?.file.close();
     this.#active = null;
   }
@@ -192,13 +219,15 @@ export class SegmentChain {
     const end = active.offset + bytes;
     if (end <= active.capacity) return active;
     // Without a spare it is better to grow the file than to wait.
-    return !this.#spare.isReady && end <= 2 * this.#context.segmentBytes ? active : null;
+    const hasNext = this.#spare.isReady || this.#recycled.bytes > 0;
+    return !hasNext && end <= 2 * this.#context.segmentBytes ? active : null;
   }
 
   /** Makes the next segment: header and first batch are durable before the file gets its name. */
   async #roll(): Promise<Active> {
     const { disk, directory, segmentBytes, random, identity } = this.#context;
-    const spare = this.#spare.take();
+    const recycled = await this.#recycled.take();
+    const spare = recycled ?? this.#spare.take();
     const unnamed = spare?.path ?? `${directory}/hasty.new`;
     const capacity = spare?.bytes ?? Math.min(segmentBytes, hastyBytes);
     const file = spare?.file ?? (await disk.open(unnamed, "write"));
@@ -224,7 +253,7 @@ export class SegmentChain {
       await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);
       await disk.rename(unnamed, path);
     } catch (error) {
-      if (spare !== null) this.#spare.giveBack(spare);
+      if (spare !== null && recycled === null) this.#spare.giveBack(spare);
       else {
         await file.close();
         await disk.remove(unnamed);
@@ -246,6 +275,7 @@ export class SegmentChain {
       file,
       seed,
       capacity,
+      isRecycled: recycled !== null,
       highest: new Map<GroupId, number>(),
       offset,
     };
@@ -259,6 +289,7 @@ export class SegmentChain {
       await this.#tidying;
     } else {
       this.#sealed.push({ ...replaced, bytes: Math.max(replaced.capacity, replaced.offset) });
+      this.#recycled.filled();
       await replaced.file.close();
     }
     this.#prepareSpare(capacity);

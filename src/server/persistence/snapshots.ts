@@ -30,6 +30,8 @@ export interface SnapshotsContext {
   readonly barrier: () => Promise<void>;
   /** The disk failed in a way that nothing may be believed after. */
   readonly failed: (error: Error) => void;
+  /** A snapshot did not fit on the disk. */
+  readonly full?: () => void;
 }
 
 export interface FoundSnapshots {
@@ -197,8 +199,10 @@ export class Snapshots {
 
   #told(error: unknown, path: string): Error {
     if (error instanceof QuorateError) return error;
-    if (isFull(error))
+    if (isFull(error)) {
+      this.#context.full?.();
       return diskFull(`not enough disk space for snapshot ${path}; free some space and try again`, error);
+    }
     const told = storageFailed(`cannot write snapshot ${path}: ${asError(error).message}`, error);
     this.#context.failed(told);
     return told;

@@ -106,6 +106,11 @@ export class Wal {
     }
   }
 
+  /** Gives up disk space that is held only for speed. */
+  freeSpace(): void {
+    this.#segments.freeSpace();
+  }
+
   /** Poisons the log: nothing further becomes durable. */
   fail(cause: Error): void {
     if (this.#condition.is === "failed" || this.#condition.is === "closed") return;
@@ -140,6 +145,8 @@ export class Wal {
     await this.#hinting;
     if (this.#condition.is === "closing") {
       await this.#writeHint();
+      // Recovery does not depend on it.
+      await this.#segments.trim().catch(() => undefined);
       this.#condition = { is: "closed" };
     }
     await this.#segments.close();
@@ -185,6 +192,7 @@ export class Wal {
         if (!isFull(error)) throw error;
       }
       this.#appendFull = true;
+      this.freeSpace();
       this.#tellFull();
       if (this.#condition.is !== "open") return this.#giveUp();
       await this.#pause();

@@ -1,0 +1,88 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { BUSY_MS } from "./recycled-segments.ts";
+import { entry, Machine, membership, takeSnapshot, writeOf } from "./testing/machine.ts";
+
+const OPTIONS = { segmentBytes: 4096, repairable: false };
+const SNAPSHOT = { index: 60, epoch: 1, membership };
+const dataOf = (index) => Buffer.alloc(200, index);
+const recycled = (machine) => machine.disk.files.filter((path) => path.includes("recycled-"));
+
+/** A log of several segments that a snapshot covers. */
+async function coveredLog(seed, pauseMs = 0) {
+  const machine = new Machine(seed);
+  const running = await machine.open(OPTIONS);
+  const group = running.storage.group(0);
+  let index = 0;
+  const write = async (count) => {
+    for (const end = index + count; index < end; ) {
+      index++;
+      group.write(writeOf(index, { entries: [entry(index, 1, dataOf(index))] }));
+      await (pauseMs > 0 ? machine.pass(pauseMs) : machine.settle());
+    }
+  };
+  await write(SNAPSHOT.index);
+  await takeSnapshot(group, SNAPSHOT, Buffer.from("state"));
+  return { machine, group, write, ...running };
+}
+
+test("a busy log reuses released segments, and a clean stop leaves no old records or files", async () => {
+  const { machine, group, write, storage } = await coveredLog(1);
+  await group.release(SNAPSHOT.index);
+  const [kept, bytes] = [recycled(machine).length, storage.bytes];
+  await write(25);
+  assert.equal(recycled(machine).length, kept - 2);
+  assert.equal(storage.bytes, bytes);
+  await storage.close();
+  assert.deepEqual(recycled(machine), []);
+  const { entries, findings } = (await machine.open(OPTIONS)).storage.group(0).recovered;
+  assert.deepEqual([entries.length, findings], [25, []]);
+});
+
+test("a crash at any step of reuse loses no durable entry and revives no old one", async () => {
+  for (let step = 1, crashed = true; crashed; step++) {
+    const { machine, group, write, durable } = await coveredLog(step);
+    const { onOperation } = machine.disk;
+    let operations = 0;
+    machine.disk.onOperation = (number) => {
+      if (++operations === step) machine.crashAt = number;
+      onOperation(number);
+    };
+    await machine.orNever(group.release(SNAPSHOT.index));
+    await write(15);
+    crashed = operations >= step;
+    machine.disk.onOperation = onOperation;
+    machine.crash();
+    const { entries } = (await machine.open(OPTIONS)).storage.group(0).recovered;
+    assert.ok(SNAPSHOT.index + entries.length >= durable.get(0), `step ${step}`);
+    for (const [at, { data }] of entries.entries())
+      assert.deepEqual(Buffer.from(data), dataOf(SNAPSHOT.index + 1 + at));
+    assert.deepEqual(recycled(machine), []);
+  }
+});
+
+test("a slow log keeps no segments", async () => {
+  const { machine, group } = await coveredLog(2, BUSY_MS / 5);
+  await group.release(SNAPSHOT.index);
+  assert.deepEqual(recycled(machine), []);
+});
+
+test("kept segments are deleted when the log becomes idle", async () => {
+  const { machine, group } = await coveredLog(3);
+  await group.release(SNAPSHOT.index);
+  assert.notDeepEqual(recycled(machine), []);
+  await machine.pass(BUSY_MS);
+  assert.deepEqual(recycled(machine), []);
+});
+
+test("kept segments make way for a snapshot on a full disk", async () => {
+  const { machine, group, write } = await coveredLog(4);
+  await group.release(SNAPSHOT.index);
+  await write(1);
+  machine.disk.capacity = machine.disk.used;
+  const snapshot = () => takeSnapshot(group, { ...SNAPSHOT, index: 61 }, Buffer.alloc(5_000));
+  await assert.rejects(snapshot(), { code: "DISK_FULL" });
+  await machine.settle();
+  await snapshot();
+  assert.deepEqual(recycled(machine), []);
+});

@@ -1,0 +1,88 @@
+/**
+ * Released segments that a busy log overwrites instead of making new ones. Their blocks are allocated, so they need
+ * neither zero-filling nor a metadata update per write. Old records fail verification under the new header's seed.
+ *
+ * They only take space that the log had before, and are deleted when it slows down, the disk is full or the member stops.
+ */
+import type { Clock, Disk, Scheduled } from "../../environment.ts";
+import { isFull } from "./fault.ts";
+import type { Spare } from "./spare.ts";
+
+const PREFIX = "recycled-";
+/** The log is busy while it fills a segment within this time. */
+export const BUSY_MS = 30_000;
+
+interface Context {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly directory: string;
+}
+
+type Released = Pick<Spare, "path" | "bytes">;
+
+/** Deletes the files that a crash has left in the log's directory. */
+export async function removeRecycled(disk: Disk, directory: string): Promise<void> {
+  for (const name of await disk.list(directory)) if (name.startsWith(PREFIX)) await disk.remove(`${directory}/${name}`);
+}
+
+export class RecycledSegments {
+  readonly #context: Context;
+  readonly #failed: (error: unknown) => void;
+  readonly #files: Released[] = [];
+  #lastFilledAt = Number.NEGATIVE_INFINITY;
+  /** Set while the log is busy. */
+  #expiry: Scheduled | null = null;
+  #removing: Promise<void> = Promise.resolve();
+
+  constructor(context: Context, failed: (error: unknown) => void) {
+    this.#context = context;
+    this.#failed = failed;
+  }
+
+  get bytes(): number {
+    return this.#files.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** Records that the log has filled a segment. */
+  filled(): void {
+    const { clock } = this.#context;
+    if (clock.now() - this.#lastFilledAt < BUSY_MS) {
+      this.#expiry?.cancel();
+      this.#expiry = clock.after(BUSY_MS, () => void this.clear());
+    }
+    this.#lastFilledAt = clock.now();
+  }
+
+  /** Takes a released segment if the log is busy. If this returns false, the caller deletes it. */
+  async keep(segment: Released & { readonly sequence: number }): Promise<boolean> {
+    if (this.#expiry === null) return false;
+    const { disk, directory } = this.#context;
+    const path = `${directory}/${PREFIX}${segment.sequence}`;
+    try {
+      await disk.rename(segment.path, path);
+    } catch (error) {
+      if (isFull(error)) return false;
+      throw error;
+    }
+    // After a crash, a new header under the old name would look like corruption.
+    await disk.syncDirectory(directory);
+    this.#files.push({ path, bytes: segment.bytes });
+    if (this.#expiry === null) await this.clear();
+    return true;
+  }
+
+  async take(): Promise<Spare | null> {
+    const next = this.#files.shift();
+    return next === undefined ? null : { ...next, file: await this.#context.disk.open(next.path, "write") };
+  }
+
+  /** Deletes the files, and keeps no more until the log fills another segment. Never rejects. */
+  clear(): Promise<void> {
+    this.#expiry?.cancel();
+    this.#expiry = null;
+    for (const { path } of this.#files.splice(0)) {
+      this.#removing = this.#removing.then(() => this.#context.disk.remove(path)).catch(this.#failed);
+    }
+    return this.#removing;
+  }
+}
