@@ -21,7 +21,7 @@ const { values } = parseArgs({
     only: { type: "string" },
     runs: { type: "string", default: "7" },
     seconds: { type: "string", default: "3" },
-    "warm-up": { type: "string", default: "2" },
+    "warm-up": { type: "string", default: "4" },
     package: { type: "string" },
     against: { type: "string", default: "peer" },
     scale: { type: "boolean", default: false },

@@ -83,7 +83,8 @@ export const plain: Codec<Encoded, string> = { encode: (value) => value, decode:
 export function json<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, Out> {
   if (schema !== undefined)
     is.objectWith("a Standard Schema (zod, valibot, ...)", "~standard")(schema, "json", "schema");
-  const checked = (read: unknown): Out => (schema === undefined ? (read as Out) : validate(schema, read, "in the store"));
+  const checked = (read: unknown): Out =>
+    schema === undefined ? (read as Out) : validate(schema, read, "in the store");
   const decode = (value: Uint8Array): Out => checked(parseJson(value));
   textDecoders.set(decode, (value) => checked(parseJson(value)));
   return {

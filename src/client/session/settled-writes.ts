@@ -18,6 +18,7 @@
  */
 
 import type { QuorateError } from "../../errors.ts";
+import { PendingMap } from "../../shared/collections/pending-map.ts";
 import type { ByteString, Compare, KeyValue, LeaseId, ResponseOp, TxnRequest } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { storeErrors } from "../connection/errors.ts";
@@ -64,7 +65,7 @@ export class SettledWrites {
   #lastRevision = 0;
   #moving: Promise<void> | null = null;
   /** The last transaction that leaves its mark at a key, as long as it is under way. */
-  readonly #last = new Map<ByteString, Promise<void>>();
+  readonly #last = new PendingMap<Promise<void>, ByteString>();
 
   constructor(session: Leaseholder) {
     this.#session = session;

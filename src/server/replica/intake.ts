@@ -4,13 +4,13 @@
  */
 
 import type { Clock, GroupId, MemberId } from "../../environment.ts";
+import { PendingMap } from "../../shared/collections/pending-map.ts";
 import type { Input, Refusal, Status } from "../consensus/engine.ts";
 import { FrameKind, type Transport } from "../peers/transport.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
 import { type BatchName, batchWeight, decodeForward, encodeBatch, type Forwarded, forwardHeader } from "./batch.ts";
 import type { ProposeOptions } from "./face.ts";
 import type { ReplicaOptions } from "./options.ts";
-import { PendingMap } from "../../shared/collections/pending-map.ts";
 import { Forwards, Proposals } from "./proposals.ts";
 import { decodeWatcherHint, WatcherHint } from "./watcher-hint.ts";
 

@@ -15,11 +15,11 @@
  */
 import type { MemberId } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
+import { PendingMap } from "../../shared/collections/pending-map.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
 import { MAX_BATCH_BYTES, sizeInBatch } from "./batch.ts";
 import type { ProposeOptions } from "./face.ts";
-import { PendingMap } from "../../shared/collections/pending-map.ts";
 
 export interface PendingCommand {
   readonly command: Uint8Array;

@@ -5,8 +5,8 @@
  * between continents every answer may take longer than it is waited for before the next question.
  */
 import type { QuorateError } from "../../errors.ts";
-import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import { PendingMap } from "../../shared/collections/pending-map.ts";
+import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 
 interface Waiter {
   readonly done: (error: QuorateError | null) => void;

@@ -45,7 +45,8 @@ export class WatchIndex<T extends object> {
 
   /** Calls `visit` for each watcher of `key`; the index must not be changed meanwhile. Returns the nodes looked at. */
   match(key: ByteString, visit: (watcher: T) => void): number {
-    const group = this.#single.get(key);
+    // Even an empty Map hashes the key.
+    const group = this.#single.size === 0 ? undefined : this.#single.get(key);
     if (group !== undefined) forEachInGroup(group, visit);
     return 1 + this.#ranges.stab(key, visit);
   }

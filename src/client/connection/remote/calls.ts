@@ -160,12 +160,15 @@ export class Calls {
   }
 }
 
+const NEEDS_LEADER: Readonly<Record<string, string>> = { hasleader: "true" };
+
 /** What goes beside a request. */
 export function metadataOf(token: string, needsLeader: boolean): Readonly<Record<string, string>> {
+  if (token === "" && needsLeader) return NEEDS_LEADER;
   return {
     ...(token === "" ? {} : { authorization: token }),
     // A member that is cut off refuses at once, instead of letting the call wait for a leader.
-    ...(needsLeader ? { hasleader: "true" } : {}),
+    ...(needsLeader ? NEEDS_LEADER : {}),
   };
 }
 

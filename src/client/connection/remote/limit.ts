@@ -1,5 +1,6 @@
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
+import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { storeErrors } from "../errors.ts";
 import type { CallOptions } from "../store.ts";
 
@@ -10,7 +11,8 @@ export const LONGEST_TIMEOUT_MS: number = 2 ** 31 - 1;
 export class Limits {
   readonly #clock: Clock;
   readonly #busy: (isBusy: boolean) => void;
-  readonly #open = new Set<Limit>();
+  readonly #open = new PendingMap<Limit>();
+  #nextId = 0;
   #holders = 0;
   /** Why it was, null: as it was told. */
   #closed: { readonly reason: Error | null } | null = null;
@@ -36,10 +38,11 @@ export class Limits {
    */
   begin(what: string, timeoutMs: number, options: Pick<CallOptions, "signal"> = {}): Limit {
     this.assertOpen(what);
+    const id = this.#nextId++;
     const limit = new Limit(this.#clock, what, timeoutMs, options.signal, () => {
-      if (this.#open.delete(limit)) letGo();
+      if (this.#open.delete(id)) letGo();
     });
-    this.#open.add(limit);
+    this.#open.set(id, limit);
     const letGo = this.hold();
     return limit;
   }
@@ -54,7 +57,7 @@ export class Limits {
 
   close(reason: Error | null): void {
     this.#closed ??= { reason };
-    for (const limit of this.#open) limit.end(storeErrors.closed(limit.what, this.#closed.reason));
+    for (const limit of this.#open.values()) limit.end(storeErrors.closed(limit.what, this.#closed.reason));
   }
 }
 

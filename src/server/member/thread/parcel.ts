@@ -15,7 +15,7 @@ export type Parcel = string | ArrayBuffer;
 type AnyMessage = FromProgram | FromMember;
 
 /** Messages whose only field is the ID. All others have the kind -1 and are sent as JSON. */
-const KINDS: readonly AnyMessage["is"][] = ["request", "cancel", "reply", "answer"];
+const KINDS: readonly AnyMessage["is"][] = ["request", "cancel", "reply", "answer", "reopen"];
 const HEADER_BYTES = 17;
 const MAX_STRING_BYTES = 4096;
 const NOTHING = new Uint8Array(0);
@@ -35,14 +35,16 @@ export class Parcels<Message extends AnyMessage> {
 
   /** `bytes` are copied before this event-loop iteration ends. */
   add(message: Message, bytes: Uint8Array = NOTHING): void {
-    if (this.#size === 0) this.#clock.afterEvent(this.#send);
+    if (this.#size === 0) this.#clock.afterEvent(this.flush);
     const kind = KINDS.indexOf(message.is);
     const json = kind < 0 ? JSON.stringify(message) : "";
     this.#queue.push({ kind, id: message.id, json, bytes });
-    this.#size += HEADER_BYTES + Buffer.byteLength(json) + bytes.length;
+    this.#size += HEADER_BYTES + (kind < 0 ? Buffer.byteLength(json) : 0) + bytes.length;
   }
 
-  readonly #send = (): void => {
+  /** Sends the collected messages now. */
+  readonly flush = (): void => {
+    if (this.#size === 0) return;
     const large = this.#size > MAX_STRING_BYTES ? new ArrayBuffer(this.#size) : null;
     const out = large === null ? this.#scratch : Buffer.from(large);
     let at = 0;

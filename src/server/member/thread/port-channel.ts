@@ -10,7 +10,8 @@ import {
 } from "../../../client/connection/channel.ts";
 import { fromQuorate } from "../../../client/connection/no-space.ts";
 import { givenUp, overdue, unavailable, unreadable, unsendable } from "../../../client/connection/unanswered.ts";
-import type { Clock } from "../../../environment.ts";
+import type { Clock, Scheduled } from "../../../environment.ts";
+import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
 import { type Parcel, Parcels, unpack } from "./parcel.ts";
 import { PortStream, type Receiver } from "./port-stream.ts";
@@ -21,7 +22,8 @@ export class PortChannel implements Channel {
   readonly #port: MessagePort;
   readonly #clock: Clock;
   readonly #parcels: Parcels<FromProgram>;
-  readonly #calls = new Map<number, Receiver>();
+  readonly #calls = new PendingMap<Receiver>();
+  #lastOpened: { readonly path: string; readonly metadata: Metadata } | null = null;
   #lastId = 0;
   #over: Error | null = null;
   #lost: ((reason: Error) => void) | null = null;
@@ -51,9 +53,10 @@ export class PortChannel implements Channel {
       } catch (problem) {
         return reject(unsendable(problem));
       }
+      let timer: Scheduled | null = null;
       const end = (failure: CallFailure | null, answer?: Uint8Array): void => {
         this.#calls.delete(id);
-        timer.cancel();
+        timer?.cancel();
         signal?.removeEventListener("abort", abort);
         if (answer === undefined) return reject(failure ?? unreadable(endpoint, method.path, "no message"));
         try {
@@ -66,9 +69,7 @@ export class PortChannel implements Channel {
         this.#parcels.add({ is: "cancel", id });
         end(failure);
       };
-      const timer = this.#clock.after(timeoutMs, () => giveUp(overdue(endpoint, true)));
       const abort = (): void => giveUp(givenUp(endpoint, true));
-      signal?.addEventListener("abort", abort);
       const id = this.#open(method.path, metadata, {
         reply: (reply) => end(null, reply),
         answer: (answer) => end(null, answer),
@@ -76,6 +77,13 @@ export class PortChannel implements Channel {
         lost: end,
       });
       this.#parcels.add({ is: "request", id }, bytes);
+      // After the request has left, so that the member works meanwhile.
+      this.#clock.afterEvent(() => {
+        if (!this.#calls.has(id)) return;
+        if (signal?.aborted === true) return abort();
+        timer = this.#clock.after(timeoutMs, () => giveUp(overdue(endpoint, true)));
+        signal?.addEventListener("abort", abort);
+      });
     });
   }
 
@@ -137,7 +145,9 @@ export class PortChannel implements Channel {
   #open(path: string, metadata: Metadata, receiver: Receiver): number {
     const id = ++this.#lastId;
     this.#calls.set(id, receiver);
-    this.#parcels.add({ is: "open", id, path, metadata });
+    const isSame = this.#lastOpened?.path === path && this.#lastOpened.metadata === metadata;
+    this.#parcels.add(isSame ? { is: "reopen", id } : { is: "open", id, path, metadata });
+    this.#lastOpened = { path, metadata };
     return id;
   }
 

@@ -3,9 +3,11 @@
  * between threads. No client is dead or hostile here, but one may be slow: a program that does not turn holds its
  * streams back, and costs no more than their windows.
  */
+import { availableParallelism } from "node:os";
 import type { MessagePort } from "node:worker_threads";
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { FairQueue, Flow } from "../../../shared/grpc/fair-queue.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { Method } from "../front-door.ts";
@@ -13,6 +15,9 @@ import type { CallTable, SideDoor } from "../server.ts";
 import { type Parcel, Parcels, unpack } from "./parcel.ts";
 import { PortCall, type PortCallPorts } from "./port-call.ts";
 import type { FromMember, FromProgram, Metadata } from "./protocol.ts";
+import { Spinner } from "./spinner.ts";
+
+const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 
 export interface PortDoorOptions extends CallTable {
   readonly port: MessagePort;
@@ -25,7 +30,10 @@ export class PortDoor implements SideDoor {
   readonly #maxReceiveBytes: number;
   readonly #methods: ReadonlyMap<string, Method>;
   readonly #parcels: Parcels<FromMember>;
-  readonly #calls = new Map<number, PortCall>();
+  readonly #calls = new PendingMap<PortCall>();
+  /** The number of open calls, apart from lease keep-alive streams. */
+  #awaited = 0;
+  #lastOpened: { readonly path: string; readonly metadata: Metadata } = { path: "", metadata: {} };
   readonly #ports: PortCallPorts;
   #isClosed = false;
   /** Called whenever a call is over, while the door closes. */
@@ -37,16 +45,22 @@ export class PortDoor implements SideDoor {
     this.#maxReceiveBytes = maxReceiveBytes;
     this.#methods = new Map(methods.map((method) => [method.path, method]));
     this.#parcels = new Parcels(port, clock);
+    // On one core, spinning would delay the application thread.
+    const spinner = availableParallelism() > 1 ? new Spinner(clock) : null;
     this.#ports = {
       clock,
       flow: new Flow(new FairQueue(clock), 1),
       tell: (message, bytes) => this.#parcels.add(message, bytes),
       over: (id) => {
+        // No other response or event could share the parcel.
+        if (this.#calls.get(id)?.path !== KEEP_ALIVE && --this.#awaited === 0) this.#parcels.flush();
         this.#calls.delete(id);
+        spinner?.responded();
         this.#over?.();
       },
     };
     port.on("message", (parcel: Parcel) => {
+      spinner?.received();
       unpack<FromProgram>(parcel, (message, bytes) => this.#take(message, bytes));
     });
   }
@@ -74,7 +88,8 @@ export class PortDoor implements SideDoor {
   }
 
   #take(message: FromProgram, bytes: Uint8Array): void {
-    if (message.is === "open") return this.#open(message.id, message.path, message.metadata);
+    if (message.is === "open") this.#lastOpened = message;
+    if (message.is === "open" || message.is === "reopen") return this.#open(message.id);
     const call = this.#calls.get(message.id);
     // Its last word crossed ours.
     if (call === undefined) return;
@@ -89,7 +104,9 @@ export class PortDoor implements SideDoor {
     }
   }
 
-  #open(id: number, path: string, metadata: Metadata): void {
+  #open(id: number): void {
+    const { path, metadata } = this.#lastOpened;
+    if (path !== KEEP_ALIVE) this.#awaited++;
     const method = this.#methods.get(path);
     const call = new PortCall(id, method ?? unknown(path), metadata, this.#ports);
     this.#calls.set(id, call);

@@ -16,6 +16,8 @@ export type Metadata = Readonly<Record<string, string>>;
 export type FromProgram =
   /** Begins a call; the bytes of its requests follow. */
   | { readonly is: "open"; readonly id: number; readonly path: string; readonly metadata: Metadata }
+  /** Begins a call with the path and metadata of the previous one. */
+  | { readonly is: "reopen"; readonly id: number }
   /** With bytes: a request. */
   | { readonly is: "request"; readonly id: number }
   /** So many bytes of replies were taken, each reply with `REPLY_COST` more. */

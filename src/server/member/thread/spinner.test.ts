@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MIN_STREAK, SPIN_MS, Spinner } from "./spinner.ts";
+
+/** For each gap between a response and the next request, how long the thread polled. Both are in tenths of the limit. */
+function polling(gaps) {
+  let time = 0;
+  const scheduled = [];
+  const spinner = new Spinner({ now: () => (1.001 * time * SPIN_MS) / 10, soon: (run) => scheduled.push(run) });
+  return gaps.map((gap) => {
+    let polled = 0;
+    spinner.responded();
+    for (const end = time + gap; time < end; ) {
+      time++;
+      polled += scheduled.length;
+      scheduled.shift()?.();
+    }
+    spinner.received();
+    scheduled.shift()?.();
+    assert.equal(scheduled.length, 0);
+    return polled;
+  });
+}
+
+test("spaced requests cause no polling", () => {
+  assert.deepEqual(polling(Array(10).fill(11)), Array(10).fill(0));
+});
+
+test("polling starts after a streak, is bounded, and stops after one late request", () => {
+  assert.deepEqual(polling([...Array(MIN_STREAK).fill(2), 3, 500, 2]), [...Array(MIN_STREAK).fill(0), 3, 10, 0]);
+});

@@ -1,0 +1,39 @@
+/**
+ * Adaptive spinning. Waking a sleeping thread costs about as much as a small request, so while the application sends each
+ * request right after the previous response, the member's event loop polls for it instead of sleeping.
+ */
+import type { Clock } from "../../../environment.ts";
+
+export const SPIN_MS = 0.3;
+/** Spinning starts after this many prompt requests in a row, and ends with the first late one. */
+export const MIN_STREAK = 4;
+
+export class Spinner {
+  readonly #clock: Pick<Clock, "now" | "soon">;
+  /** Until when the next request is prompt. Null if no response was sent since the last request. */
+  #deadline: number | null = null;
+  #streak = 0;
+  #isScheduled = false;
+
+  constructor(clock: Pick<Clock, "now" | "soon">) {
+    this.#clock = clock;
+  }
+
+  responded(): void {
+    if (this.#deadline !== null) return;
+    this.#deadline = this.#clock.now() + SPIN_MS;
+    if (this.#streak >= MIN_STREAK && !this.#isScheduled) this.#spin();
+  }
+
+  received(): void {
+    if (this.#deadline === null) return;
+    this.#streak = this.#clock.now() < this.#deadline ? this.#streak + 1 : 0;
+    this.#deadline = null;
+  }
+
+  /** The event loop does not sleep while a callback is scheduled, and still handles timers and IO. */
+  readonly #spin = (): void => {
+    this.#isScheduled = this.#deadline !== null && this.#clock.now() < this.#deadline;
+    if (this.#isScheduled) this.#clock.soon(this.#spin);
+  };
+}
