@@ -106,7 +106,7 @@ export const replica: readonly Defect[] = [
     patches: [
       {
         file: proposals,
-        text: '        if (overdue(pending)) this.#answer(pending, { type: "error", revision, error: etcdErrors.timeout() });',
+        text: '        if (overdue(pending)) this.#answer(pending, { type: "error", revision, error: timeout });',
         replacement:
           "        const error = hasLeader ? etcdErrors.tooManyRequests() : etcdErrors.noLeader();\n" +
           '        if (overdue(pending)) this.#answer(pending, { type: "error", revision, error });',

@@ -15,6 +15,8 @@ const YOUNG_MIB = 8;
  * Measured with a million keys on two busy cores: 99 of 100 such pauses below 20 ms instead of 82.
  */
 const CORES_TO_SHARE = 4;
+/** Four marking threads would leave the event loop a fifth of the CPU time, and delay heartbeats. */
+const FEW_CORES: readonly string[] = ["--no-parallel-scavenge", "--concurrent-marking-max-worker-num=1"];
 /** The rest is for buffers, the system, and files in its cache. */
 const HEAP_SHARE = 0.75;
 /** Node itself and the young generation need about this much outside the old generation. */
@@ -40,7 +42,7 @@ export function oldSpaceMib(bytes: number): number {
 export function heapOptions(processes = 1): readonly string[] {
   const bytes = Math.min(totalmem(), cgroupMemoryLimit()) / processes;
   const options = [`--max-old-space-size=${oldSpaceMib(bytes)}`, `--max-semi-space-size=${YOUNG_MIB}`];
-  return availableParallelism() < CORES_TO_SHARE ? [...options, "--no-parallel-scavenge"] : options;
+  return availableParallelism() < CORES_TO_SHARE ? [...options, ...FEW_CORES] : options;
 }
 
 /**

@@ -17,5 +17,5 @@ test("stored JSON is decoded and validated alike whether it is short, long or no
 });
 
 test("a JSON codec whose decode was replaced uses the replacement", () => {
-  assert.equal(decodeWith(Object.assign(json(), { decode: (bytes) => bytes.length }), "[1]"), 3);
+  assert.equal(decodeWith(Object.assign(json(), { decode: (bytes: Uint8Array) => bytes.length }), "[1]"), 3);
 });

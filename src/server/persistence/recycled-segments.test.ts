@@ -5,16 +5,16 @@ import { entry, Machine, membership, takeSnapshot, writeOf } from "./testing/mac
 
 const OPTIONS = { segmentBytes: 4096, repairable: false };
 const SNAPSHOT = { index: 60, epoch: 1, membership };
-const dataOf = (index) => Buffer.alloc(200, index);
-const recycled = (machine) => machine.disk.files.filter((path) => path.includes("recycled-"));
+const dataOf = (index: number) => Buffer.alloc(200, index);
+const recycled = (machine: Machine) => machine.disk.files.filter((path) => path.includes("recycled-"));
 
 /** A log of several segments that a snapshot covers. */
-async function coveredLog(seed, pauseMs = 0) {
+async function coveredLog(seed: number, pauseMs = 0) {
   const machine = new Machine(seed);
   const running = await machine.open(OPTIONS);
   const group = running.storage.group(0);
   let index = 0;
-  const write = async (count) => {
+  const write = async (count: number) => {
     for (const end = index + count; index < end; ) {
       index++;
       group.write(writeOf(index, { entries: [entry(index, 1, dataOf(index))] }));
@@ -44,9 +44,9 @@ test("a crash at any step of reuse loses no durable entry and revives no old one
     const { machine, group, write, durable } = await coveredLog(step);
     const { onOperation } = machine.disk;
     let operations = 0;
-    machine.disk.onOperation = (number) => {
+    machine.disk.onOperation = (number, ...rest) => {
       if (++operations === step) machine.crashAt = number;
-      onOperation(number);
+      onOperation(number, ...rest);
     };
     await machine.orNever(group.release(SNAPSHOT.index));
     await write(15);
@@ -54,7 +54,7 @@ test("a crash at any step of reuse loses no durable entry and revives no old one
     machine.disk.onOperation = onOperation;
     machine.crash();
     const { entries } = (await machine.open(OPTIONS)).storage.group(0).recovered;
-    assert.ok(SNAPSHOT.index + entries.length >= durable.get(0), `step ${step}`);
+    assert.ok(SNAPSHOT.index + entries.length >= Number(durable.get(0)), `step ${step}`);
     for (const [at, { data }] of entries.entries())
       assert.deepEqual(Buffer.from(data), dataOf(SNAPSHOT.index + 1 + at));
     assert.deepEqual(recycled(machine), []);

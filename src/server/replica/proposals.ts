@@ -235,13 +235,13 @@ export class Proposals {
     const inTime: PendingCommand[] = [];
     for (const pending of this.#waiting) (overdue(pending) ? late : inTime).push(pending);
     this.#waiting = inTime;
-    for (const pending of late) {
-      const error = hasLeader ? etcdErrors.timeout() : etcdErrors.noLeader();
-      this.#answer(pending, { type: "error", revision, error });
-    }
+    // An overload expires thousands at once, and a stack trace for each would delay heartbeats.
+    const timeout = etcdErrors.timeout();
+    const error = hasLeader ? timeout : etcdErrors.noLeader();
+    for (const pending of late) this.#answer(pending, { type: "error", revision, error });
     for (const batch of this.#inFlight.values()) {
       for (const pending of batch.commands) {
-        if (overdue(pending)) this.#answer(pending, { type: "error", revision, error: etcdErrors.timeout() });
+        if (overdue(pending)) this.#answer(pending, { type: "error", revision, error: timeout });
       }
       // Nobody waits for it any more: it need not be sent, nor sent again. Its result, if it comes, is not missed.
       if (batch.commands.every(({ answered, late }) => answered && late === null))

@@ -40,6 +40,7 @@ import { Peers } from "./peers.ts";
 import { Reads } from "./reads.ts";
 import { Reconfigurations } from "./reconfigurations.ts";
 import { RecoveredAuth } from "./recovered-auth.ts";
+import { Rejections } from "./rejections.ts";
 import { Requests } from "./requests.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Standing } from "./standing.ts";
@@ -64,6 +65,7 @@ export class GroupReplica implements Replica {
   readonly #backpressure: Backpressure;
   readonly #outbox: Outbox;
   readonly #intake: Intake;
+  readonly #rejections: Rejections;
   readonly #reads = new Reads();
   readonly #requests: Requests;
   readonly #reconfigurations: Reconfigurations;
@@ -113,6 +115,7 @@ export class GroupReplica implements Replica {
     const step = (input: Input): void => this.#step(input);
     const failed = (error: unknown): void => this.#fail(error);
     this.#intake = new Intake(options, { nextId: () => this.#nextId++, watchers: () => this.watches.size, step });
+    this.#rejections = new Rejections(clock, () => this.keyspace.revision);
     this.#snapshots = new Snapshots(options, {
       counters: this.counters,
       entryBytes: (index) => this.#engine.entryAt(index)?.data.length ?? 0,
@@ -284,14 +287,9 @@ export class GroupReplica implements Replica {
   // ── What those above ask ───────────────────────────────────────────────────────────────────────────────────────────
 
   propose(command: Uint8Array, done: (result: CommandResult) => void, options: ProposeOptions = {}): void {
-    const refuse = (error: QuorateError): void => {
-      this.counters.proposalsFailed++;
-      this.#clock.soon(() => done({ type: "error", revision: this.keyspace.revision, error }));
-    };
-    if (this.#stopped) return refuse(etcdErrors.serverStopped());
-    const taken = this.#intake.add(command, done, this.#deadline(options), options);
-    if (!taken) return refuse(etcdErrors.tooManyRequests());
-    this.#turns.wake();
+    if (!this.#stopped && this.#intake.add(command, done, this.#deadline(options), options)) return this.#turns.wake();
+    this.counters.proposalsFailed++;
+    this.#rejections.add(done, this.#stopped ? "stopped" : "overloaded");
   }
 
   linearize(done: (error: QuorateError | null) => void, options: CallOptions = {}): void {

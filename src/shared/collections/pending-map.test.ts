@@ -9,7 +9,14 @@ test("every sequence of five sets and deletes on three keys gives the same resul
       if (digit < 3) for (const map of [ours, model]) map.set(digit, { step });
       else assert.equal(ours.delete(digit - 3), model.delete(digit - 3));
     }
-    const view = (map) => [[...map], [...map.keys()], [...map.values()], map.size, map.get(0), map.has(1)];
+    const view = (map: typeof ours | typeof model) => [
+      [...map],
+      [...map.keys()],
+      [...map.values()],
+      map.size,
+      map.get(0),
+      map.has(1),
+    ];
     assert.deepEqual(view(ours), view(model));
   }
 });

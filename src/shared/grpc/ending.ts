@@ -20,9 +20,16 @@ export function failure(status: GrpcStatus, message: string, more: Fields = []):
 /** Marks a NOSPACE response whose write was not applied. etcd sends the same status and text for writes that it did apply. */
 export const NOT_APPLIED_TRAILER = "quorate-not-applied";
 
+/** An overloaded member sends the same error to most requests. */
+let last: (Pick<QuorateError, "code" | "status" | "message"> & { readonly ending: Ending }) | null = null;
+
 /** The ending for an error of a service. */
 export function serviceFailure({ code, status, message }: QuorateError): Ending {
-  return failure(status, message, code === "NO_SPACE" ? [[NOT_APPLIED_TRAILER, "true"]] : []);
+  if (last === null || last.code !== code || last.status !== status || last.message !== message) {
+    const ending = failure(status, message, code === "NO_SPACE" ? [[NOT_APPLIED_TRAILER, "true"]] : []);
+    last = { code, status, message, ending };
+  }
+  return last.ending;
 }
 
 /** The answer to what is no gRPC call, for HTTP clients and for gRPC clients that came here by mistake. */

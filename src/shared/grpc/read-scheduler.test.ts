@@ -37,3 +37,18 @@ test("input beyond one slice waits for later iterations in order, with its conne
   assert.equal(callbacks.length, 0);
   assert.deepEqual(endIteration(), ["a3,b3,c3", ""]);
 });
+
+test("one large read is spread over several iterations, and arrives whole", () => {
+  let now = 0;
+  const callbacks: (() => void)[] = [];
+  const clock = { now: () => now, soon: (run: () => void): void => void callbacks.push(run) } as Clock;
+  const input = Buffer.alloc(1_000_000, "seven b");
+  const pieces: Uint8Array[] = [];
+  new ReadScheduler(clock).read({ onData: (receive) => receive(input), pause() {}, resume() {} }, (piece) => {
+    pieces.push(piece);
+    now += piece.length / 10_000;
+  });
+  assert.ok(now < 20, `the first iteration took ${now} ms`);
+  while (callbacks.length > 0) callbacks.shift()?.();
+  assert.deepEqual(Buffer.concat(pieces), input);
+});

@@ -9,6 +9,8 @@ import type { Clock, Connection } from "../../environment.ts";
 const SLICE_MS = 10;
 /** A slice starts only after this much input, so a light load costs no extra callback per request. */
 const UNTIMED_BYTES = 64 * 1024;
+/** The time is checked between pieces of this size, because one read can hold thousands of requests. */
+const PIECE_BYTES = 64 * 1024;
 
 export class ReadScheduler {
   readonly #clock: Clock;
@@ -23,13 +25,17 @@ export class ReadScheduler {
   /** Passes the connection's chunks to `handle` in order. A chunk that waited may arrive after the connection closed. */
   read(connection: Pick<Connection, "onData" | "pause" | "resume">, handle: (chunk: Uint8Array) => void): void {
     let deferred = 0;
-    connection.onData((chunk) => {
+    const take = (chunk: Uint8Array): void => {
       if (this.#admits(chunk.length)) return handle(chunk);
       if (deferred++ === 0) connection.pause();
       this.#waiting.push(() => {
         handle(chunk);
         if (--deferred === 0) connection.resume();
       });
+    };
+    connection.onData((chunk) => {
+      if (chunk.length <= PIECE_BYTES) return take(chunk);
+      for (let at = 0; at < chunk.length; at += PIECE_BYTES) take(chunk.subarray(at, at + PIECE_BYTES));
     });
   }
 

@@ -3,9 +3,9 @@ import { test } from "node:test";
 import { MIN_STREAK, SPIN_MS, Spinner } from "./spinner.ts";
 
 /** For each gap between a response and the next request, how long the thread polled. Both are in tenths of the limit. */
-function polling(gaps) {
+function polling(gaps: number[]) {
   let time = 0;
-  const scheduled = [];
+  const scheduled: (() => void)[] = [];
   const spinner = new Spinner({ now: () => (1.001 * time * SPIN_MS) / 10, soon: (run) => scheduled.push(run) });
   return gaps.map((gap) => {
     let polled = 0;
