@@ -86,3 +86,11 @@ test("kept segments make way for a snapshot on a full disk", async () => {
   await snapshot();
   assert.deepEqual(recycled(machine), []);
 });
+
+test("a long log keeps at most 16 segments", async () => {
+  const { machine, group, write } = await coveredLog(5);
+  await write(340);
+  await takeSnapshot(group, { ...SNAPSHOT, index: 400 }, Buffer.from("state"));
+  await group.release(400);
+  assert.equal(recycled(machine).length, 16);
+});

@@ -11,11 +11,14 @@ import type { Spare } from "./spare.ts";
 const PREFIX = "recycled-";
 /** The log is busy while it fills a segment within this time. */
 export const BUSY_MS = 30_000;
+/** About the longest log between two snapshots. */
+const MAX_SEGMENTS = 16;
 
 interface Context {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly directory: string;
+  readonly segmentBytes: number;
 }
 
 type Released = Pick<Spare, "path" | "bytes">;
@@ -55,8 +58,8 @@ export class RecycledSegments {
 
   /** Takes a released segment if the log is busy. If this returns false, the caller deletes it. */
   async keep(segment: Released & { readonly sequence: number }): Promise<boolean> {
-    if (this.#expiry === null) return false;
-    const { disk, directory } = this.#context;
+    const { disk, directory, segmentBytes } = this.#context;
+    if (this.#expiry === null || this.bytes >= MAX_SEGMENTS * segmentBytes) return false;
     const path = `${directory}/${PREFIX}${segment.sequence}`;
     try {
       await disk.rename(segment.path, path);

@@ -87,14 +87,17 @@ export interface Rest {
   readonly later: boolean;
 }
 
+/** Old values in a reused segment could match one checksum by chance, so a header without valid data must be this near. */
+const NEAR_BATCHES = 16;
+
 /** Looks through the rest of a segment, in which batch `number` is missing or bad. */
 export function inspectRest(bytes: Buffer, from: number, limit: number, seed: number, number: number): Rest {
   const firstByte = firstNonZero(bytes, from, limit);
   if (firstByte === limit) return { zeros: true, later: false };
   let later = false;
-  forEachRecordIn(bytes, from, limit, seed, (record) => {
+  forEachRecordIn(bytes, from, limit, seed, (record, data) => {
     const ahead = (record.batch - (number % 0x10000) + 0x10000) % 0x10000;
-    later = ahead > 0 && ahead < 0x8000;
+    later = ahead > 0 && ahead < (data === null ? NEAR_BATCHES : 0x8000);
     return !later;
   });
   return { zeros: false, later };

@@ -97,6 +97,7 @@ export class SegmentChain {
   readonly #spare: SpareSegment;
   readonly #recycled: RecycledSegments;
   #isFull = false;
+  #isClosed = false;
   readonly #encoder: BatchEncoder = new BatchEncoder();
   readonly #sealed: Sealed[];
   readonly #checkpoints: Map<GroupId, Checkpoint>;
@@ -180,6 +181,8 @@ export class SegmentChain {
     for (;;) {
       // If it fails, the write that it belongs to says so.
       await this.#tidying.catch(() => undefined);
+      // Another process may own the directory by now.
+      if (this.#isClosed) return;
       const [oldest] = this.#sealed;
       // The newest segment stays: its head repeats the states that older ones held.
       if (oldest === undefined || (this.#active === null && this.#sealed.length === 1)) break;
@@ -206,6 +209,7 @@ export class SegmentChain {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     await this.#spare.close();
     await this.#recycled.clear();
     await this.#active?.file.close();
