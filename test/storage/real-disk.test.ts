@@ -86,6 +86,39 @@ test("what was written is there after closing and opening, over segments, snapsh
   await storage.close();
 });
 
+test("reused segments hold only their new entries, after a copy of the open log and after a clean stop", async (context) => {
+  const directory = directoryFor(context);
+  const { storage, written } = await open(directory);
+  const group = storage.group(0);
+  const dataOf = (index: number) => Buffer.alloc(20_000 + index, index);
+  const kept = () => fs.readdirSync(join(directory, "log")).filter((name) => name.startsWith("recycled-")).length;
+  const write = async (from: number, to: number) => {
+    for (let index = from; index <= to; index++) {
+      group.write(writeOf(index, { entries: [entry(index, 1, dataOf(index))] }));
+      await written(index);
+    }
+  };
+  await write(1, 40);
+  await takeSnapshot(group, { index: 40, epoch: 1, membership }, Buffer.from("state"));
+  await group.release(40);
+  const before = kept();
+  await write(41, 50);
+  assert.ok(kept() < before, `${before} segments were kept, and none was reused`);
+  const copy = directoryFor(context);
+  fs.cpSync(directory, copy, { recursive: true, filter: (path) => !/\/(lock-|spare)[^/]*$/.test(path) });
+  await storage.close();
+  assert.equal(kept(), 0);
+  for (const path of [copy, directory]) {
+    const { storage: reopened } = await open(path);
+    const found = reopened.group(0).recovered.entries.map(({ data }) => Buffer.from(data));
+    await reopened.close();
+    assert.deepEqual(
+      found,
+      Array.from({ length: 10 }, (_, at) => dataOf(41 + at)),
+    );
+  }
+});
+
 test("a writer killed again and again loses nothing that it said was durable", async (context) => {
   const directory = directoryFor(context);
   const script = fileURLToPath(new URL("./writer.ts", import.meta.url));

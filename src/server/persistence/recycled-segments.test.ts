@@ -5,11 +5,12 @@ import { entry, Machine, membership, takeSnapshot, writeOf } from "./testing/mac
 
 const OPTIONS = { segmentBytes: 4096, repairable: false };
 const SNAPSHOT = { index: 60, epoch: 1, membership };
-const dataOf = (index: number) => Buffer.alloc(200, index);
+const LARGE = 600;
+const dataOf = (index: number, bytes = LARGE) => Buffer.alloc(bytes, index);
 const recycled = (machine: Machine) => machine.disk.files.filter((path) => path.includes("recycled-"));
 
 /** A log of several segments that a snapshot covers. */
-async function coveredLog(seed: number, pauseMs = 0) {
+async function coveredLog(seed: number, { pauseMs = 0, bytes = LARGE } = {}) {
   const machine = new Machine(seed);
   const running = await machine.open(OPTIONS);
   const group = running.storage.group(0);
@@ -17,7 +18,7 @@ async function coveredLog(seed: number, pauseMs = 0) {
   const write = async (count: number) => {
     for (const end = index + count; index < end; ) {
       index++;
-      group.write(writeOf(index, { entries: [entry(index, 1, dataOf(index))] }));
+      group.write(writeOf(index, { entries: [entry(index, 1, dataOf(index, bytes))] }));
       await (pauseMs > 0 ? machine.pass(pauseMs) : machine.settle());
     }
   };
@@ -30,13 +31,13 @@ test("a busy log reuses released segments, and a clean stop leaves no old record
   const { machine, group, write, storage } = await coveredLog(1);
   await group.release(SNAPSHOT.index);
   const [kept, bytes] = [recycled(machine).length, storage.bytes];
-  await write(25);
+  await write(10);
   assert.equal(recycled(machine).length, kept - 2);
   assert.equal(storage.bytes, bytes);
   await storage.close();
   assert.deepEqual(recycled(machine), []);
   const { entries, findings } = (await machine.open(OPTIONS)).storage.group(0).recovered;
-  assert.deepEqual([entries.length, findings], [25, []]);
+  assert.deepEqual([entries.length, findings], [10, []]);
 });
 
 test("a crash at any step of reuse loses no durable entry and revives no old one", async () => {
@@ -62,9 +63,17 @@ test("a crash at any step of reuse loses no durable entry and revives no old one
 });
 
 test("a slow log keeps no segments", async () => {
-  const { machine, group } = await coveredLog(2, BUSY_MS / 5);
+  const { machine, group } = await coveredLog(2, { pauseMs: BUSY_MS / 4 });
   await group.release(SNAPSHOT.index);
   assert.deepEqual(recycled(machine), []);
+});
+
+test("a busy log of small batches frees released segments at once", async () => {
+  const { machine, group, storage } = await coveredLog(6, { bytes: 200 });
+  const before = storage.bytes;
+  await group.release(SNAPSHOT.index);
+  assert.deepEqual(recycled(machine), []);
+  assert.ok(storage.bytes < before);
 });
 
 test("kept segments are deleted when the log becomes idle", async () => {

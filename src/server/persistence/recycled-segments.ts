@@ -9,7 +9,7 @@ import { isFull } from "./fault.ts";
 import type { Spare } from "./spare.ts";
 
 const PREFIX = "recycled-";
-/** The log is busy while it fills a segment within this time. */
+/** The log is busy while it fills a segment with large batches within this time. */
 export const BUSY_MS = 30_000;
 /** About the longest log between two snapshots. */
 const MAX_SEGMENTS = 16;
@@ -46,7 +46,7 @@ export class RecycledSegments {
     return this.#files.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Records that the log has filled a segment. */
+  /** Records that the log has filled a segment with large batches. */
   filled(): void {
     const { clock } = this.#context;
     if (clock.now() - this.#lastFilledAt < BUSY_MS) {

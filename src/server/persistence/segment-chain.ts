@@ -23,6 +23,8 @@ const hastyBytes = 4 * 1024 * 1024;
 const growth = 4;
 /** With batches this large, zeroing ahead costs more than growing the file, so the spare is made slowly. */
 const largeBatchBytes = 64 * 1024;
+/** In a very small segment, a batch counts as large for reuse if it takes this share. */
+const largeBatchShare = 1 / 8;
 
 /** Where a group's log and state are at some point of the stream: what the head of a segment repeats. */
 export interface Checkpoint {
@@ -293,7 +295,8 @@ export class SegmentChain {
       await this.#tidying;
     } else {
       this.#sealed.push({ ...replaced, bytes: Math.max(replaced.capacity, replaced.offset) });
-      this.#recycled.filled();
+      // Small batches leave time to zero a spare, so their segments are deleted as soon as they are released.
+      if (this.#averageBatchBytes >= Math.min(largeBatchBytes, segmentBytes * largeBatchShare)) this.#recycled.filled();
       await replaced.file.close();
     }
     this.#prepareSpare(capacity);
