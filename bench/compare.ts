@@ -11,15 +11,20 @@ import { chart } from "./compare/chart.ts";
 import { etcdWorkloads } from "./compare/etcd-workloads.ts";
 import { buildGoPrograms } from "./compare/go-load.ts";
 import { redisWorkloads } from "./compare/redis-workloads.ts";
-import { comparisonRow, markdown, type Result, scalingRow } from "./compare/results.ts";
+import { comparisonRow, growths, markdown, type Result, ratios, scalingRow } from "./compare/results.ts";
 import type { Build, Run, Setup, Workload } from "./compare/workload.ts";
+import { isPrecise } from "./median.ts";
 import { installPacked } from "./packed.ts";
 import { figure } from "./table.ts";
+
+/** Without --runs, pairs are added between these limits until the ratio is precise. */
+const MIN_RUNS = 5;
+const MAX_RUNS = 32;
 
 const { values } = parseArgs({
   options: {
     only: { type: "string" },
-    runs: { type: "string", default: "7" },
+    runs: { type: "string" },
     seconds: { type: "string", default: "3" },
     "warm-up": { type: "string", default: "4" },
     package: { type: "string" },
@@ -30,7 +35,7 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const runs = wholeNumber("runs", values.runs);
+const runs = values.runs === undefined ? null : wholeNumber("runs", values.runs);
 const seconds = wholeNumber("seconds", values.seconds);
 const warmUp = wholeNumber("warm-up", values["warm-up"], 0);
 const againstPeer = values.against === "peer" && !values.scale;
@@ -52,7 +57,7 @@ else if (values.against !== "none")
   sides.push({ build: againstPeer ? null : await loadBuild(values.against), scale: 1 });
 
 console.log(
-  `${availableParallelism()} cores, load ${figure(loadavg()[0] ?? 0)}, Node ${process.version}, ${runs} runs of ${seconds} s`,
+  `${availableParallelism()} cores, load ${figure(loadavg()[0] ?? 0)}, Node ${process.version}, ${runs ?? `${MIN_RUNS} to ${MAX_RUNS}`} runs of ${seconds} s`,
 );
 const results: Result[] = [];
 for (const workload of workloads) results.push(await measure(workload));
@@ -80,12 +85,19 @@ async function loadBuild(directory: string): Promise<Build> {
 
 async function measure(workload: Workload): Promise<Result> {
   await using resources = new AsyncDisposableStack();
+  const { stretch = 1, cold = false } = workload;
   const systems: { label: string; run: () => Promise<Run>; samples: Run[] }[] = [];
   for (const side of sides) {
     const label = systems.length === 0 ? "Quorate" : againstPeer ? workload.peer : "baseline";
-    systems.push({ label, run: await workload.open({ ...side, seconds, resources }), samples: [] });
+    systems.push({ label, run: await workload.open({ ...side, seconds: seconds * stretch, resources }), samples: [] });
   }
-  for (let round = workload.cold === true ? 0 : -warmUp; round < runs; round++) {
+  const result = { workload, ours: systems[0]?.samples ?? [], theirs: systems[1]?.samples ?? [] };
+  const isEnough = (done: number): boolean => {
+    if (done < (runs ?? MIN_RUNS)) return false;
+    if (runs !== null || systems.length === 1 || done >= MAX_RUNS / stretch) return true;
+    return isPrecise(values.scale ? growths(result) : ratios(result));
+  };
+  for (let round = cold ? 0 : -Math.ceil(warmUp / stretch); !isEnough(round); round++) {
     for (const { label, run, samples } of round % 2 === 0 ? systems : systems.toReversed()) {
       const sample = await run();
       if (round >= 0) samples.push(sample);
@@ -93,5 +105,5 @@ async function measure(workload: Workload): Promise<Result> {
       console.error(`${workload.id}, ${round < 0 ? "warm-up" : `run ${round + 1}`}, ${label}: ${fields.join(", ")}`);
     }
   }
-  return { workload, ours: systems[0]?.samples ?? [], theirs: systems[1]?.samples ?? [] };
+  return result;
 }

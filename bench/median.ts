@@ -5,3 +5,26 @@ export function median(times: readonly number[]): number {
   const upper = sorted[half] ?? 0;
   return sorted.length % 2 === 1 ? upper : (upper + (sorted[half - 1] ?? 0)) / 2;
 }
+
+/** The chance that the true median lies beyond one end of the interval. */
+const TAIL = 0.05;
+/** Two independent medians with this relative error are within 15% of each other. */
+const MAX_ERROR = 0.1;
+
+/** A 90% confidence interval from order statistics, which assumes no distribution. For under five values, their range. */
+export function medianInterval(values: readonly number[]): readonly [number, number] {
+  const sorted = values.toSorted((a, b) => a - b);
+  let outside = 0;
+  // Binomial probabilities that exactly, and at most, `outside` values lie below the true median.
+  for (let exactly = 0.5 ** sorted.length, atMost = exactly; ; outside++) {
+    exactly *= (sorted.length - outside) / (outside + 1);
+    atMost += exactly;
+    if (atMost > TAIL) return [sorted[outside] ?? Number.NaN, sorted.at(-1 - outside) ?? Number.NaN];
+  }
+}
+
+/** Whether the confidence interval is narrow enough that a second measurement would agree within 15%. */
+export function isPrecise(values: readonly number[]): boolean {
+  const [low, high] = medianInterval(values);
+  return 0.5 ** values.length <= TAIL && high - low <= 2 * MAX_ERROR * median(values);
+}

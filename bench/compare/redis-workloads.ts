@@ -15,6 +15,8 @@ import type { Subject } from "../work/subject.ts";
 import { type Setup, startCluster, type Workload } from "./workload.ts";
 
 const MESSAGES_PER_SECOND_OF_RUN = 8_000;
+/** Members take a snapshot and compact about every 100,000 messages. A shorter run either pays for that or does not. */
+const BACKLOG_STRETCH = 4;
 
 type Servers = Parameters<typeof cpuMs>[0];
 type Feature = "queue" | "tasks";
@@ -45,6 +47,7 @@ function throughput(feature: Feature, name: string, target: number): Workload {
     unit: "/s",
     target,
     scales: "workers",
+    stretch: BACKLOG_STRETCH,
     async open(setup) {
       const [subject, servers] = await openSubject(feature, setup);
       const messages = setup.seconds * MESSAGES_PER_SECOND_OF_RUN;

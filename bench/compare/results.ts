@@ -1,5 +1,5 @@
 /** Medians, ratios and verdicts of alternating runs. */
-import { median } from "../median.ts";
+import { isPrecise, median, medianInterval } from "../median.ts";
 import { figure } from "../table.ts";
 import type { Run, Workload } from "./workload.ts";
 
@@ -44,7 +44,8 @@ export function comparisonRow(result: Result, other: string = result.workload.pe
     Workload: name,
     Quorate: value(result.ours),
     Peer: `${other} ${value(result.theirs)}`,
-    "Ratio (range)": withRange(ratios(result)),
+    "Ratio (interval)": withInterval(ratios(result)),
+    Pairs: `${result.theirs.length}`,
     ...(other === peer ? { Target: verdict } : {}),
     "p99, ms": both(result, "p99Ms"),
     "Server CPU, µs": both(result, "serverUs"),
@@ -53,15 +54,20 @@ export function comparisonRow(result: Result, other: string = result.workload.pe
   return { cells, met: meetsTarget(result) && !slowTail };
 }
 
-/** `ours` has ten times the size of `theirs`. */
+/** Of the servers' CPU time per operation. `ours` has ten times the size of `theirs`. */
+export function growths(result: Result): number[] {
+  return ratios(result, ({ serverUs = 0 }) => serverUs);
+}
+
 export function scalingRow(result: Result): Row {
-  const growth = ratios(result, ({ serverUs = 0 }) => serverUs);
+  const growth = growths(result);
   const met = median(growth) <= MAX_GROWTH;
   const cells = {
     Workload: result.workload.name,
     "Ten times the": result.workload.scales ?? "",
     "Server CPU, µs": both(result, "serverUs"),
-    "Growth (range)": `${withRange(growth)}${met ? "" : ", **missed**"}`,
+    "Growth (interval)": `${withInterval(growth)}${met ? "" : ", **missed**"}`,
+    Pairs: `${growth.length}`,
     "Client CPU, µs": both(result, "clientUs"),
   };
   return { cells, met };
@@ -77,6 +83,7 @@ function both({ ours, theirs }: Result, field: keyof Run): string {
   return ours[0]?.[field] === undefined ? "" : `${figure(medianOf(ours, field))} / ${figure(medianOf(theirs, field))}`;
 }
 
-function withRange(values: readonly number[]): string {
-  return `${figure(median(values))} (${figure(Math.min(...values))}–${figure(Math.max(...values))})`;
+function withInterval(values: readonly number[]): string {
+  const [low, high] = medianInterval(values);
+  return `${figure(median(values))} (${figure(low)}–${figure(high)}${isPrecise(values) ? "" : ", imprecise"})`;
 }

@@ -42,6 +42,8 @@ export interface Workload {
   readonly scales?: string;
   /** Each run starts its own servers, so there is no warm-up. */
   readonly cold?: boolean;
+  /** Runs are this many times longer, and fewer, so that each includes the servers' periodic work. */
+  readonly stretch?: number;
   /** Prepares one system, and returns the function that measures one run. */
   open(setup: Setup): Promise<() => Promise<Run>>;
 }
