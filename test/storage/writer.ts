@@ -19,6 +19,7 @@ const storage = await openStorage(nodeEnvironment(), directory, {
   identity: testIdentity,
   repairable: false,
   segmentBytes: 64 * 1024,
+  segmentReuse: { batchBytes: 8 * 1024, busyMs: 30_000 },
   events: {
     durable: (_group, write) => process.stdout.write(`${indexes[write]}\n`),
     full: () => undefined,

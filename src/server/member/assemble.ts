@@ -97,7 +97,7 @@ async function build(
 
   // The replica exists only after what it is made of; nothing below calls back before it is set.
   let replica: GroupReplica | null = null;
-  const storage = await openFounded(environment, options, identity, tuning.segmentBytes, {
+  const storage = await openFounded(environment, options, identity, tuning, {
     durable: (_group, write) => replica?.durable(write),
     synced: (tookMs) => replica?.counters.onSync?.(tookMs),
     full: (isFull) => {
@@ -268,7 +268,7 @@ async function openFounded(
   environment: Environment,
   { dataDir: directory, allowOtherFiles = false }: MemberOptions,
   { storage: identity, hasPeers, genesis }: Identity,
-  segmentBytes: number,
+  { segmentBytes, segmentReuse }: MemberTuning,
   events: StorageEvents,
 ): Promise<Storage> {
   const open = (to: StorageEvents): Promise<Storage> =>
@@ -277,6 +277,7 @@ async function openFounded(
       repairable: hasPeers,
       events: to,
       segmentBytes,
+      segmentReuse,
       allowOtherFiles,
     });
   const storage = await open(events);

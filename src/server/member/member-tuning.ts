@@ -5,6 +5,7 @@
 
 import type { TransportLimits } from "../peers/limits.ts";
 import { defaultSegmentBytes } from "../persistence/open-storage.ts";
+import { defaultReusePolicy, type ReusePolicy } from "../persistence/recycled-segments.ts";
 
 const MIB = 1024 ** 2;
 
@@ -12,6 +13,7 @@ export interface MemberTuning {
   readonly tickMs: number;
   /** Bytes of one file of the log. */
   readonly segmentBytes: number;
+  readonly segmentReuse: ReusePolicy;
   /** The least bytes of log between two snapshots, however few entries. */
   readonly snapshotLogBytes: number;
   /** With large values, the log may grow to this size before a snapshot. A restart reads it into memory. */
@@ -41,6 +43,7 @@ export interface MemberTuning {
 export const defaultTuning: MemberTuning = {
   tickMs: 10,
   segmentBytes: defaultSegmentBytes,
+  segmentReuse: defaultReusePolicy,
   snapshotLogBytes: 64 * MIB,
   deferredLogBytes: 1024 * MIB,
   catchUpBytes: 64 * MIB,

@@ -14,7 +14,7 @@ import {
 } from "./identity.ts";
 import { reaffirm } from "./reaffirm.ts";
 import { type RecoveredGroup, type RecoveredLog, recoverLog } from "./recover.ts";
-import { removeRecycled } from "./recycled-segments.ts";
+import { defaultReusePolicy, type ReusePolicy, removeRecycled } from "./recycled-segments.ts";
 import { sequenceOf } from "./segment.ts";
 import { Snapshots } from "./snapshots.ts";
 import type { GroupStorage, Storage, StorageEvents, StorageIdentity } from "./storage.ts";
@@ -48,6 +48,7 @@ export interface StorageOptions {
   readonly allowOtherFiles?: boolean;
   /** From 4 KiB to 256 MiB; default 64 MiB. */
   readonly segmentBytes?: number;
+  readonly segmentReuse?: ReusePolicy;
 }
 
 export interface StorageEnvironment {
@@ -90,7 +91,7 @@ async function open(
   lock: { release(): Promise<void> },
 ): Promise<Storage> {
   const { disk, clock, random, logger } = environment;
-  const { events, repairable } = options;
+  const { events, repairable, segmentReuse = defaultReusePolicy } = options;
   const found = await readTail(disk, directory);
   const identity = await establish(environment, directory, options, found);
   const known = await readTail(disk, directory);
@@ -129,7 +130,18 @@ async function open(
   const tail = await TailFile.open(disk, directory, identity, known);
   const resets = [...groups].filter(([, group]) => group.reset).map(([id]) => id);
   const wal = new Wal(
-    { disk, clock, random, logger, directory: `${directory}/${logName}`, identity, segmentBytes, events, tail },
+    {
+      disk,
+      clock,
+      random,
+      logger,
+      directory: `${directory}/${logName}`,
+      identity,
+      segmentBytes,
+      segmentReuse,
+      events,
+      tail,
+    },
     {
       segments: log.segments.map(({ size, ...segment }) => ({ ...segment, bytes: size })),
       orphans: log.orphans,

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { BUSY_MS } from "./recycled-segments.ts";
+import { defaultReusePolicy } from "./recycled-segments.ts";
 import { entry, Machine, membership, takeSnapshot, writeOf } from "./testing/machine.ts";
 
 const OPTIONS = { segmentBytes: 4096, repairable: false };
 const SNAPSHOT = { index: 60, epoch: 1, membership };
+const BUSY_MS = defaultReusePolicy.busyMs;
 const LARGE = 600;
 const dataOf = (index: number, bytes = LARGE) => Buffer.alloc(bytes, index);
 const recycled = (machine: Machine) => machine.disk.files.filter((path) => path.includes("recycled-"));

@@ -9,16 +9,24 @@ import { isFull } from "./fault.ts";
 import type { Spare } from "./spare.ts";
 
 const PREFIX = "recycled-";
-/** The log is busy while it fills a segment with large batches within this time. */
-export const BUSY_MS = 30_000;
 /** About the longest log between two snapshots. */
 const MAX_SEGMENTS = 16;
+
+/** The log is busy while it fills a segment every `busyMs` with batches that average at least `batchBytes`. */
+export interface ReusePolicy {
+  readonly batchBytes: number;
+  readonly busyMs: number;
+}
+
+/** Smaller batches leave time to zero a spare, so their segments are deleted as soon as they are released. */
+export const defaultReusePolicy: ReusePolicy = { batchBytes: 64 * 1024, busyMs: 30_000 };
 
 interface Context {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly directory: string;
   readonly segmentBytes: number;
+  readonly segmentReuse: ReusePolicy;
 }
 
 type Released = Pick<Spare, "path" | "bytes">;
@@ -46,12 +54,13 @@ export class RecycledSegments {
     return this.#files.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Records that the log has filled a segment with large batches. */
-  filled(): void {
-    const { clock } = this.#context;
-    if (clock.now() - this.#lastFilledAt < BUSY_MS) {
+  /** Records that the log has filled a segment. */
+  filled(averageBatchBytes: number): void {
+    const { clock, segmentReuse } = this.#context;
+    if (averageBatchBytes < segmentReuse.batchBytes) return;
+    if (clock.now() - this.#lastFilledAt < segmentReuse.busyMs) {
       this.#expiry?.cancel();
-      this.#expiry = clock.after(BUSY_MS, () => void this.clear());
+      this.#expiry = clock.after(segmentReuse.busyMs, () => void this.clear());
     }
     this.#lastFilledAt = clock.now();
   }

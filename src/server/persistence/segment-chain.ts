@@ -11,7 +11,7 @@ import { append } from "./append.ts";
 import { BatchEncoder, commitRecordBytes } from "./batch.ts";
 import { storageFailed } from "./fault.ts";
 import { CheckpointFlag, type LogRecord, RecordType, ResetKind } from "./record.ts";
-import { RecycledSegments } from "./recycled-segments.ts";
+import { RecycledSegments, type ReusePolicy } from "./recycled-segments.ts";
 import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } from "./segment.ts";
 import { type SpareEvents, SpareSegment, zeroPieces } from "./spare.ts";
 import type { StorageIdentity } from "./storage.ts";
@@ -23,8 +23,6 @@ const hastyBytes = 4 * 1024 * 1024;
 const growth = 4;
 /** With batches this large, zeroing ahead costs more than growing the file, so the spare is made slowly. */
 const largeBatchBytes = 64 * 1024;
-/** In a very small segment, a batch counts as large for reuse if it takes this share. */
-const largeBatchShare = 1 / 8;
 
 /** Where a group's log and state are at some point of the stream: what the head of a segment repeats. */
 export interface Checkpoint {
@@ -92,6 +90,7 @@ export interface ChainContext {
   readonly directory: string;
   readonly identity: StorageIdentity;
   readonly segmentBytes: number;
+  readonly segmentReuse: ReusePolicy;
 }
 
 export class SegmentChain {
@@ -295,8 +294,7 @@ export class SegmentChain {
       await this.#tidying;
     } else {
       this.#sealed.push({ ...replaced, bytes: Math.max(replaced.capacity, replaced.offset) });
-      // Small batches leave time to zero a spare, so their segments are deleted as soon as they are released.
-      if (this.#averageBatchBytes >= Math.min(largeBatchBytes, segmentBytes * largeBatchShare)) this.#recycled.filled();
+      this.#recycled.filled(this.#averageBatchBytes);
       await replaced.file.close();
     }
     this.#prepareSpare(capacity);

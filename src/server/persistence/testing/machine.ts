@@ -8,6 +8,7 @@ import { Timeline } from "../../../simulator/virtual/timeline.ts";
 import type { Entry, SnapshotMeta, Write } from "../../consensus/engine.ts";
 import { SeededRandom } from "../../consensus/random.ts";
 import { openStorage } from "../open-storage.ts";
+import { defaultReusePolicy } from "../recycled-segments.ts";
 import type { GroupStorage, Storage, StorageIdentity } from "../storage.ts";
 
 const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -83,10 +84,12 @@ export class Machine {
     const durable = new Map<GroupId, number>();
     const full: boolean[] = [];
     const failures: Error[] = [];
+    const { segmentBytes = 8192 } = options;
     const storage = await openStorage(this.boot(), "data", {
       identity: options.identity === undefined ? testIdentity : options.identity,
       repairable: options.repairable ?? true,
-      segmentBytes: options.segmentBytes ?? 8192,
+      segmentBytes,
+      segmentReuse: { ...defaultReusePolicy, batchBytes: segmentBytes / 8 },
       events: {
         durable: (group, write) => void durable.set(group, write),
         full: (isFull) => void full.push(isFull),
