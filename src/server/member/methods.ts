@@ -27,6 +27,7 @@ import { maintenanceMethods } from "./services/maintenance.ts";
 import { methodsNotYet } from "./services/not-yet.ts";
 import type { SnapshotOptions } from "./services/snapshot.ts";
 import { watchMethods } from "./services/watch.ts";
+import type { WatchPacer } from "./services/watch-pacer.ts";
 import { logSlowRequests } from "./slow-requests.ts";
 import { SpaceGuard } from "./space-guard.ts";
 
@@ -44,8 +45,8 @@ export interface MethodOptions extends SnapshotOptions {
   readonly electionTimeoutMs?: number;
   /** How often idle watchers that ask for it are told of progress; 10 minutes unless given, at least 100 ms. */
   readonly watchProgressIntervalMs?: number;
-  /** See `WatchPacer`. The simulator raises it, so that its few watchers are paced. */
-  readonly watchPaceMsPerWatcher?: number;
+  /** Replaces the default pacer. The simulator's pacer also delays a few watchers, not only hundreds. */
+  readonly watchPacer?: WatchPacer;
   /** Asks the other members which commands they support. Without it the backup service is not offered. */
   readonly surveyPeers?: () => Promise<readonly PeerReport[]>;
 }
@@ -96,7 +97,7 @@ export function createMethods(
   const space = new SpaceGuard(replica, limits.quotaBytes);
   const methods = [
     ...kvMethods(context, space),
-    ...watchMethods(context, options.watchPaceMsPerWatcher),
+    ...watchMethods(context, options.watchPacer),
     ...leaseMethods(context, space),
     ...clusterMethods(context),
     ...authMethods(context),

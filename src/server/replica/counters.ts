@@ -33,6 +33,8 @@ export class ReplicaCounters {
   readIndexesFailed = 0;
   leasesGranted = 0;
   leasesRenewed = 0;
+  /** Batches of renewals that a follower's endorsement confirmed, without a heartbeat round. */
+  endorsedRenewalBatches = 0;
   leasesRevoked = 0;
   leasesExpired = 0;
   learnersPromoted = 0;

@@ -71,6 +71,7 @@ export class LeaderCalls {
 
   async #renewAsLeader(ids: readonly LeaseId[], isConfirmed: boolean): Promise<(number | null)[]> {
     const ttls = await this.#ports.leasing.renewAll(ids, isConfirmed);
+    if (isConfirmed) this.#ports.counters.endorsedRenewalBatches++;
     for (const ttl of ttls) if (ttl !== null && ttl > 0) this.#ports.counters.leasesRenewed++;
     return ttls;
   }

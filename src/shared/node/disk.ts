@@ -4,16 +4,13 @@ import { dirname } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { promisify } from "node:util";
 import type { Disk, DiskFile } from "../../environment.ts";
-import { DirectWriter } from "./direct-writer.ts";
+import { DirectWriter } from "../direct-io/direct-writer.ts";
+import { NodeDirectDescriptor } from "./direct-descriptor.ts";
 import { lockDirectory } from "./directory-lock.ts";
 import { diskError } from "./disk-error.ts";
 
 /** Batches up to this size (bytes) are copied into the page cache without leaving this thread. */
 const smallBatchBytes = 64 * 1024;
-
-/** An append may block its thread if it is this small, and recent ones took less than this on average. */
-const blockingBytes = 16 * 1024;
-const blockingMs = 1;
 
 /** The most pieces one system call takes (IOV_MAX of Linux and macOS). */
 const maxPiecesPerCall = 1024;
@@ -118,8 +115,7 @@ class NodeFile implements DiskFile {
   readonly #mayBlock: () => boolean;
   /** Opened by the first append. */
   #direct: DirectWriter | null | undefined;
-  /** The moving average of the duration of appends. */
-  #appendMs = blockingMs;
+  #directDescriptor: NodeDirectDescriptor | null = null;
 
   constructor(path: string, descriptor: number, mayBlock: () => boolean) {
     this.#mayBlock = mayBlock;
@@ -171,16 +167,8 @@ class NodeFile implements DiskFile {
   }
 
   async append(pieces: readonly Uint8Array[], offset: number): Promise<void> {
-    if (this.#direct === undefined) this.#direct = await DirectWriter.reopen(this.#descriptor);
-    const direct = this.#direct;
-    let bytes = 0;
-    for (const piece of pieces) bytes += piece.length;
-    if (direct === null || !direct.accepts(bytes)) return await this.writeAndSync(pieces, offset);
-    if (!direct.continuesAt(offset)) await direct.load(offset, (into, at) => this.read(into, at));
-    const blocking = bytes <= blockingBytes && this.#appendMs < blockingMs && this.#mayBlock();
-    const startedAt = performance.now();
-    if (!(await direct.write(pieces, offset, blocking))) await this.writeAndSync(pieces, offset);
-    this.#appendMs += (performance.now() - startedAt - this.#appendMs) / 8;
+    if (this.#direct === undefined) await this.#openDirect();
+    await (this.#direct?.append(pieces, offset) ?? this.writeAndSync(pieces, offset));
   }
 
   async truncate(size: number): Promise<void> {
@@ -189,9 +177,17 @@ class NodeFile implements DiskFile {
   }
 
   async close(): Promise<void> {
-    const direct = this.#direct;
+    const direct = this.#directDescriptor;
     this.#direct = null;
+    this.#directDescriptor = null;
     await Promise.all([direct?.close(), closeFile(this.#descriptor)]);
+  }
+
+  async #openDirect(): Promise<void> {
+    const descriptor = await NodeDirectDescriptor.reopen(this.#descriptor);
+    const now = (): number => performance.now();
+    this.#directDescriptor = descriptor;
+    this.#direct = descriptor && new DirectWriter({ descriptor, cached: this, now, mayBlock: this.#mayBlock });
   }
 
   #writeNow(pieces: readonly Uint8Array[], offset: number): void {

@@ -1,8 +1,9 @@
 /**
  * Coverage marks: which rare paths a run reached, and how often. Seen from outside (effects of engines, log lines,
- * faults), so that production code holds nothing for it.
+ * faults, counters).
  */
 import type { Effects } from "../../server/consensus/engine.ts";
+import type { DiskOperation } from "../virtual/disk-call.ts";
 
 /** What a log line or an effect must be for a mark. */
 interface LogMark {
@@ -36,16 +37,38 @@ const logMarks: readonly LogMark[] = [
 /** Marks made by effects. */
 const effectMarks = ["snapshot sent", "snapshot installed", "log truncated", "untrusted start"] as const;
 
+/** Optimizations that only a busy member uses in production. The fixed seeds of the test suite must reach each one. */
+export const fastPathMarks = [
+  "segment reused",
+  "direct write",
+  "blocking direct write",
+  "short direct write",
+  "failed direct write",
+  "lease renewal endorsed",
+  "log trimmed",
+  "watch response paced",
+] as const;
+
 export class Marks {
   readonly #hits = new Map<string, number>();
+  readonly #tracked: { readonly name: string; readonly count: () => number }[] = [];
 
   constructor() {
     for (const { name } of logMarks) this.#hits.set(name, 0);
-    for (const name of effectMarks) this.#hits.set(name, 0);
+    for (const name of [...effectMarks, ...fastPathMarks]) this.#hits.set(name, 0);
   }
 
   hit(name: string): void {
     this.#hits.set(name, (this.#hits.get(name) ?? 0) + 1);
+  }
+
+  /** Adds a member's own counter to a mark. It is read when the marks are. */
+  track(name: string, count: () => number): void {
+    this.#tracked.push({ name, count });
+  }
+
+  diskOperation(operation: DiskOperation, path: string): void {
+    if (operation === "rename" && path.includes("/recycled-")) this.hit("segment reused");
   }
 
   log(message: string): void {
@@ -61,6 +84,8 @@ export class Marks {
 
   /** By name, with how often each was reached; 0: never. */
   get counts(): ReadonlyMap<string, number> {
-    return this.#hits;
+    const counts = new Map(this.#hits);
+    for (const { name, count } of this.#tracked) counts.set(name, (counts.get(name) ?? 0) + count());
+    return counts;
   }
 }

@@ -55,6 +55,11 @@ export interface Step<T> {
   readonly work: () => T;
   /** Done in the call itself, without giving up the thread. */
   readonly inline?: true;
+  /**
+   * On a first step: both steps are one system call, which continues while the process is paused. A blocking call also
+   * delays all other events of the process.
+   */
+  readonly systemCall?: "pooled" | "blocking";
 }
 
 /**
@@ -66,6 +71,7 @@ export class DiskCall<T> implements Action, PendingCall {
   readonly process: VirtualProcess;
   readonly promise: Promise<T>;
   readonly #driver: DiskDriver;
+  readonly #isBlocking: boolean;
   #step: Step<unknown>;
   /** What comes behind the first step. */
   #last: Step<T> | null;
@@ -79,6 +85,8 @@ export class DiskCall<T> implements Action, PendingCall {
     this.#driver = driver;
     this.process = process;
     this.path = path;
+    this.#isBlocking = first.systemCall === "blocking";
+    if (this.#isBlocking) process.block();
     this.#step = first;
     this.#last = last;
     this.promise = new Promise((resolve, reject) => {
@@ -123,7 +131,9 @@ export class DiskCall<T> implements Action, PendingCall {
   fire(): void {
     if (!this.process.alive) return;
     if (!this.#isDone) this.#work();
-    if (this.process.listening) this.#goOn();
+    if (this.#step.systemCall !== undefined && this.#last !== null && this.#error === null) this.#goOn();
+    else if (this.#isBlocking) this.process.unblock(() => this.#goOn());
+    else if (this.process.listening) this.#goOn();
     else this.process.enter(() => this.#goOn());
   }
 

@@ -18,6 +18,7 @@ import {
 } from "./disk-call.ts";
 import { diskFault } from "./disk-fault.ts";
 import { VirtualFile } from "./file.ts";
+import type { DirectIo } from "./file-disk.ts";
 import { Inode } from "./inode.ts";
 import type { VirtualProcess } from "./process.ts";
 import type { Timeline } from "./timeline.ts";
@@ -28,6 +29,8 @@ export class VirtualDisk {
   /** Steps of operations begun since the start; `writeAndSync` has two. */
   operations = 0;
   latency: DiskLatency = { readMs: [0.02, 0.2], writeMs: [0.01, 0.1], syncMs: [0.1, 1] };
+  /** Null: direct IO is unavailable, and appends go through the page cache. */
+  directIo: DirectIo | null = null;
   /** Bytes that fit on the disk. */
   capacity: number = Number.POSITIVE_INFINITY;
   /** True: this operation rejects with EIO; of a sync, the unsynced bytes are lost. */

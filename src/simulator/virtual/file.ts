@@ -1,7 +1,9 @@
 import type { DiskFile } from "../../environment.ts";
-import type { SeededRandom } from "../../server/consensus/random.ts";
-import type { DiskLatency, Step } from "./disk-call.ts";
+import { DirectWriter } from "../../shared/direct-io/direct-writer.ts";
+import { VirtualDirectDescriptor } from "./direct-descriptor.ts";
+import type { Step } from "./disk-call.ts";
 import { diskFault } from "./disk-fault.ts";
+import type { FileDisk } from "./file-disk.ts";
 import type { Inode } from "./inode.ts";
 import type { VirtualProcess } from "./process.ts";
 
@@ -9,19 +11,6 @@ import type { VirtualProcess } from "./process.ts";
 const SMALL_BATCH_BYTES = 64 * 1024;
 /** What a write that is killed on its way may be cut into. */
 const PAGE_BYTES = 4096;
-
-/** What a file needs of its disk. */
-export interface FileDisk {
-  readonly latency: DiskLatency;
-  readonly random: SeededRandom;
-  readonly misdirects: (path: string, offset: number) => number;
-  run<T>(process: VirtualProcess, path: string, first: Step<T>): Promise<T>;
-  run<T>(process: VirtualProcess, path: string, first: Step<unknown>, last: Step<T>): Promise<T>;
-  /** How many of the bytes by which a file is to grow fit. */
-  roomFor(inode: Inode, growth: number): number;
-  /** A file's size has changed. */
-  resized(inode: Inode, growth: number): void;
-}
 
 /** An open file. */
 export class VirtualFile implements DiskFile {
@@ -31,6 +20,8 @@ export class VirtualFile implements DiskFile {
   readonly #inode: Inode;
   readonly #isWritable: boolean;
   #isOpen = true;
+  /** Created by the first append. */
+  #direct: DirectWriter | null = null;
 
   constructor(disk: FileDisk, process: VirtualProcess, path: string, inode: Inode, mode: "read" | "write" | "create") {
     this.#disk = disk;
@@ -67,7 +58,21 @@ export class VirtualFile implements DiskFile {
     return this.#disk.run(this.#process, this.#inode.path, write, this.#syncing());
   }
 
+  append(pieces: readonly Uint8Array[], offset: number): Promise<void> {
+    const disk = this.#disk;
+    const { directIo } = disk;
+    if (directIo === null) return this.writeAndSync(pieces, offset);
+    this.#direct ??= new DirectWriter({
+      descriptor: new VirtualDirectDescriptor(disk, directIo, this.#process, this.#inode, () => this.#writeable()),
+      cached: this,
+      now: () => disk.timeline.now,
+      mayBlock: directIo.mayBlock,
+    });
+    return this.#direct.append(pieces, offset);
+  }
+
   truncate(size: number): Promise<void> {
+    this.#direct?.invalidate();
     const work = (): void => {
       const inode = this.#writeable();
       this.#disk.resized(inode, this.#checked(size) - inode.size);
@@ -95,6 +100,7 @@ export class VirtualFile implements DiskFile {
   }
 
   #writing(pieces: readonly Uint8Array[], bytes: number, cut: number, asked: number): Step<void> {
+    this.#direct?.invalidate();
     const offset = asked + this.#disk.misdirects(this.#inode.path, asked);
     return {
       operation: "write",

@@ -84,6 +84,20 @@ export class Inode {
     this.forget();
   }
 
+  /** The sectors from `start` to `end` are durable, and so is the size that is needed to read them. Others stay dirty. */
+  syncRange(start: number, end: number): void {
+    const from = Math.floor(start / SECTOR_BYTES);
+    const to = Math.ceil(end / SECTOR_BYTES);
+    const stop = Math.min(this.#size, to * SECTOR_BYTES);
+    if (stop > this.#durableSize) {
+      this.#durable = resized(this.#durable, this.#durableSize, stop);
+      this.#durableSize = stop;
+    }
+    if (stop > start) this.#durable.set(this.#content.subarray(from * SECTOR_BYTES, stop), from * SECTOR_BYTES);
+    if (from <= this.#dirtyFrom && to >= this.#dirtyTo) this.forget();
+    else this.#dirty.fill(0, from, to);
+  }
+
   /** As Linux does when a sync fails: all counts as written, and the next sync has nothing to do. */
   forget(): void {
     if (this.#dirtyTo > 0) this.#dirty.fill(0, this.#dirtyFrom, this.#dirtyTo);

@@ -8,6 +8,7 @@
  *
  *     timeline.ts   what happens when            process.ts   one life: entered, paused, killed
  *     clock.ts      drift and leaps              disk.ts      disk-call.ts, file.ts, directory.ts, inode.ts (crashes)
+ *                                                             direct-descriptor.ts (direct IO)
  *     network.ts    link.ts (ways and faults), host.ts, dial.ts, connection.ts, pipe.ts (one direction of TCP)
  */
 

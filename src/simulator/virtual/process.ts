@@ -12,6 +12,8 @@ export class VirtualProcess implements Action {
   /** An event that goes on with `#waiting` is scheduled. */
   #resuming = false;
   #deathHandlers: (() => void)[] = [];
+  /** The number of unfinished system calls that block its thread. */
+  #blockingCalls = 0;
 
   constructor(timeline: Timeline) {
     this.#timeline = timeline;
@@ -27,7 +29,7 @@ export class VirtualProcess implements Action {
 
   /** Whether `enter` runs at once. */
   get listening(): boolean {
-    return this.#state === "running" && this.#waiting.length === 0;
+    return this.#state === "running" && this.#blockingCalls === 0 && this.#waiting.length === 0;
   }
 
   /** Dead: dropped. Paused: kept for later. Else run now. */
@@ -44,6 +46,19 @@ export class VirtualProcess implements Action {
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";
+    this.#goOn();
+  }
+
+  /** Its thread waits in a system call. Events are queued until `unblock`. */
+  block(): void {
+    this.#blockingCalls++;
+  }
+
+  /** The system call has returned. `continuation` runs before the events that were queued. */
+  unblock(continuation: () => void): void {
+    if (this.#state === "dead") return;
+    this.#blockingCalls--;
+    this.#waiting.unshift(continuation);
     this.#goOn();
   }
 
@@ -65,7 +80,7 @@ export class VirtualProcess implements Action {
   /** The timeline's: hears the next thing that waited. */
   fire(): void {
     this.#resuming = false;
-    if (this.#state !== "running") return;
+    if (this.#state !== "running" || this.#blockingCalls > 0) return;
     const run = this.#waiting.shift();
     this.#goOn();
     run?.();

@@ -28,8 +28,7 @@ import { WatchPacer } from "./watch-pacer.ts";
 /** In messages that speak for no watcher, or for all of the stream. */
 const NO_WATCH_ID = -1;
 
-export function watchMethods(context: ServiceContext, paceMsPerWatcher?: number): Method[] {
-  const pacer = new WatchPacer(context.clock, paceMsPerWatcher);
+export function watchMethods(context: ServiceContext, pacer: WatchPacer = new WatchPacer(context.clock)): Method[] {
   const encoder = new WatchEncoder();
   return [
     {

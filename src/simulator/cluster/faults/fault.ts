@@ -38,7 +38,8 @@ export const faultKinds = {
   crashLoop: "the target is killed shortly after every restart",
   stop: "the target gets SIGTERM and restarts after `forMs`",
   pause: "the target is paused (SIGSTOP)",
-  migrate: "VM migration: the target is paused, and its network returns `amount` ms after it resumes",
+  migrate:
+    "VM migration: the target is paused, and its network returns `amount` ms after it resumes (of five or more members, one stays connected)",
   slowDisk: "each disk operation takes up to `amount` ms",
   hangingDisk: "disk operations hang",
   fullDisk: "the disk has only `amount` bytes free",

@@ -111,7 +111,7 @@ export class Nemesis {
       case "pause":
         return this.#pause(member, forMs);
       case "migrate":
-        return this.#pause(member, forMs) && this.#lasts(forMs + amount, this.#isolate(member));
+        return this.#pause(member, forMs) && this.#lasts(forMs + amount, this.#isolateMigrating(member, other));
       case "slowDisk":
         machine.disk.latency = { readMs: [0, amount], writeMs: [0, amount], syncMs: [amount / 2, amount] };
         return this.#lasts(forMs, () => this.#world.calmDisk(member));
@@ -232,6 +232,12 @@ export class Nemesis {
   #isolate(member: WorldMember): () => void {
     const others = this.#world.members.filter((other) => other !== member);
     return this.#block(others.flatMap((other) => [[member, other] as const, [other, member] as const]));
+  }
+
+  /** In a large cluster the member stays connected to one peer, which may still follow it after the others have moved on. */
+  #isolateMigrating(member: WorldMember, peer: WorldMember): () => void {
+    if (this.#world.plan.cluster.members < 5) return this.#isolate(member);
+    return this.#partition((1 << member.slot) | (1 << peer.slot), false);
   }
 
   #partition(sides: number, oneWay: boolean): () => void {

@@ -4,6 +4,7 @@ import { SeededRandom } from "../../../server/consensus/random.ts";
 import { drawPrograms, withPrograms } from "./draw-recipes.ts";
 import { pick } from "./pick.ts";
 import type { Plan } from "./plan.ts";
+import type { RecipePlan } from "./recipe-plan.ts";
 import { type WorkPlan, workNames } from "./work-plan.ts";
 
 /** Above what a message may have in one piece (64 KiB). */
@@ -15,7 +16,29 @@ export function withWork(plan: Plan): Plan {
   // Each receives beside what it sends, and a message is several transactions.
   const pace = { thinkMs: pick(random, [100, 300, 1_000]), holdMs: pick(random, [2, 20, 100, 300]) };
   const programs = drawPrograms(random, plan.cluster, plan.durationMs, { names: workNames, mostPrograms: 3 });
-  return withPrograms(plan, { ...programs, ...pace, work: drawWork(random) });
+  const recipes = { ...programs, ...pace, work: drawWork(random) };
+  const handoffs = new SeededRandom(plan.seed ^ 0x68616e64).chance(0.3);
+  return withPrograms(plan, handoffs ? withHandoffs(recipes) : recipes);
+}
+
+/** A sender hands a message directly to a consumer only if both see a steady flow of small messages, and the consumer waits. */
+export function withHandoffs(plan: RecipePlan): RecipePlan {
+  const { recipes, thinkMs, holdMs, work } = plan;
+  if (work === null) return plan;
+  return {
+    ...plan,
+    recipes: recipes.includes("queue") ? recipes : ["queue", ...recipes.slice(1)],
+    thinkMs: Math.min(thinkMs, 300),
+    holdMs: Math.min(holdMs, 20),
+    work: {
+      ...work,
+      lanes: Math.min(work.lanes, 2),
+      prefetch: Math.max(work.prefetch, 3),
+      sharedIds: Math.min(work.sharedIds, 0.3),
+      ballast: Math.min(work.ballast, 100),
+      steadyFlow: { chance: 0.8, pauseMs: 100 },
+    },
+  };
 }
 
 function drawWork(random: SeededRandom): WorkPlan {
@@ -31,5 +54,6 @@ function drawWork(random: SeededRandom): WorkPlan {
     sharedIds: pick(random, [0, 0.3, 0.8]),
     maxLength: pick(random, [null, null, 6]),
     ballast: random.chance(0.1) ? LARGE_BYTES : random.below(100),
+    steadyFlow: { chance: 0.15, pauseMs: 60 },
   };
 }

@@ -8,6 +8,7 @@ import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { TransportLimits } from "../../../server/peers/limits.ts";
 import { drawFaults } from "../faults/draw.ts";
 import type { FaultKind } from "../faults/fault.ts";
+import { type FastPaths, withFastPaths } from "./draw-fast-paths.ts";
 import { recipeDurationMs, withRecipes } from "./draw-recipes.ts";
 import { THREE_PHASE_DEFAULTS, withThreePhase } from "./draw-three-phase.ts";
 import { withTransactions } from "./draw-transactions.ts";
@@ -54,7 +55,8 @@ export function drawPlan(seed: number, given: PlanOptions = {}): Plan {
   const workloadDraws = new SeededRandom(seed ^ 0x776f726b);
   const faultDraws = new SeededRandom(seed ^ 0x6661756c);
   const drawn = drawCluster(clusterDraws, options);
-  const cluster = { ...drawn, phase2Quorum: drawPhase2Quorum(new SeededRandom(seed ^ 0x71756f72), drawn, options) };
+  const phase2Quorum = drawPhase2Quorum(new SeededRandom(seed ^ 0x71756f72), drawn, options);
+  const cluster = withFastPaths(seed, { ...drawn, phase2Quorum });
   const drawnMs = pick(workloadDraws, DURATIONS_MS);
   const programs = programsOf(options);
   const durationMs = programs === null ? (options.durationMs ?? drawnMs) : recipeDurationMs(seed, options.durationMs);
@@ -100,7 +102,7 @@ function drawPhase2Quorum(
   return random.chance(0.25) ? 1 + random.below(members) : null;
 }
 
-function drawCluster(random: SeededRandom, options: PlanOptions): Omit<ClusterPlan, "phase2Quorum"> {
+function drawCluster(random: SeededRandom, options: PlanOptions): Omit<ClusterPlan, "phase2Quorum" | keyof FastPaths> {
   const often = (probability: number): boolean => random.chance(probability);
   const members = options.members ?? pick(random, [1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
   // All that a cluster waits for is in proportion to this; a shorter one does the same in less time.

@@ -25,4 +25,6 @@ export interface WorkPlan {
   readonly maxLength: number | null;
   /** Bytes that a message has beside what it says. */
   readonly ballast: number;
+  /** How often a sender continues with a steady flow of single messages, and the longest pause within it. */
+  readonly steadyFlow: { readonly chance: number; readonly pauseMs: number };
 }

@@ -8,6 +8,7 @@ import { workCheckers } from "../checkers/work/index.ts";
 import { pendingReasons } from "../pending.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
 import { beginOutage, countOutcomes } from "../transactions/majority.ts";
+import { markHandoffs } from "../work/handoffs.ts";
 import type { World } from "../world/world.ts";
 import { ProgramNemesis } from "./program-nemesis.ts";
 import { RecipeWorkload } from "./workload.ts";
@@ -67,6 +68,7 @@ export class RecipeLife {
       if (violation !== null) return world.violated(violation.property, violation.message);
     }
     countOutcomes(world, this.workload);
+    if (this.workload.plan.work !== null) markHandoffs(truth, world.observer.marks);
     const books = vaults.map(({ name, book }) => ({ name, entries: book.entries }));
     for (const checker of transactionCheckers) {
       const violation = checker.check(

@@ -48,9 +48,10 @@ async function sendSome(user: User, name: string, keyOf: () => string | null): P
   if (!stage.calm && random.chance(0.1)) await replaySome(user, name);
   await Promise.all(Array.from({ length: 1 + random.below(4) }, () => sendOne(user, name, keyOf())));
   // A steady flow of single messages leads to direct handoffs.
-  for (let left = name !== "lines" && random.chance(0.15) ? 20 : 0; left > 0; left--) {
+  const { chance, pauseMs } = workPlanOf(user).steadyFlow;
+  for (let left = name !== "lines" && random.chance(chance) ? 20 : 0; left > 0; left--) {
     if (stage.calm || stage.work.backlog(name) > MOST_WAITING) return;
-    await user.sleep(60);
+    await user.sleep(pauseMs);
     await sendOne(user, name, keyOf());
   }
 }

@@ -7,8 +7,10 @@ import type { QuorateError } from "../../../errors.ts";
 import type { BidiCall, Method } from "../../../server/member/front-door.ts";
 import { createMethods } from "../../../server/member/methods.ts";
 import type { RunningServer, StartOptions } from "../../../server/member/server.ts";
+import { Marks } from "../marks.ts";
 import type { Handle, Listener, Metadata } from "./call.ts";
 import { serveCalls } from "./call-door.ts";
+import { ObservedPacer } from "./observed-pacer.ts";
 
 /** Where programs come in, on every host. */
 export const CLIENT_PORT = 2379;
@@ -20,12 +22,24 @@ const UNREAD_MESSAGES = 3;
 export class Front {
   #methods: ReadonlyMap<string, Method> = new Map();
   readonly #calls = new Set<ServerCall>();
+  readonly #paceMsPerWatcher: number | null;
+  readonly #marks: Marks;
+
+  /** @param paceMsPerWatcher see `WatchPacer`; null: drawn at each start */
+  constructor(paceMsPerWatcher: number | null = null, marks: Marks = new Marks()) {
+    this.#paceMsPerWatcher = paceMsPerWatcher;
+    this.#marks = marks;
+  }
 
   /** What `assemble` calls for a server. */
   readonly open = async ({ replica, environment, options }: StartOptions): Promise<RunningServer> => {
+    const { counters } = replica;
+    const marks = this.#marks;
+    marks.track("lease renewal endorsed", () => counters.endorsedRenewalBatches);
     // One start in four paces even a single watcher, as a real member paces hundreds.
-    const pacing = environment.random.uint32() % 4 === 0 ? { watchPaceMsPerWatcher: 10 } : {};
-    const table = createMethods(replica, environment, { ...options, ...pacing });
+    const drawnPace = environment.random.uint32() % 4 === 0 ? 10 : undefined;
+    const watchPacer = new ObservedPacer(environment.clock, this.#paceMsPerWatcher ?? drawnPace, marks);
+    const table = createMethods(replica, environment, { ...options, watchPacer });
     this.#methods = new Map(table.methods.map((method) => [method.path, method]));
     const listener = await environment.network.listen({ host: "0.0.0.0", port: CLIENT_PORT }, (connection) =>
       serveCalls(connection, this),

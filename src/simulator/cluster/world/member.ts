@@ -43,7 +43,7 @@ export class WorldMember {
   readonly slot: number;
   readonly name: string;
   readonly machine: VirtualMachine;
-  readonly front: Front = new Front();
+  readonly front: Front;
   /** What it is started with next time. */
   options: MemberOptions;
   state: MemberState = "down";
@@ -72,6 +72,7 @@ export class WorldMember {
     slot: number;
     name: string;
     machine: VirtualMachine;
+    front?: Front;
     member: MemberOptions;
     kind: EngineKind;
     tuning: Partial<MemberTuning>;
@@ -81,6 +82,7 @@ export class WorldMember {
     this.slot = options.slot;
     this.name = options.name;
     this.machine = options.machine;
+    this.front = options.front ?? new Front();
     this.options = options.member;
     this.#kind = options.kind;
     this.#tuning = options.tuning;

@@ -32,6 +32,8 @@ export class WorldObserver implements EngineObserver {
   readonly properties: Properties;
   readonly recorder: Recorder;
   readonly #world: ObservedWorld;
+  /** Each member's current engine, and the first index of its log after the previous input. */
+  readonly #logs = new Map<MemberId, { readonly engine: Engine; firstIndex: number }>();
 
   constructor(world: ObservedWorld, kind: EngineKind) {
     this.#world = world;
@@ -46,6 +48,7 @@ export class WorldObserver implements EngineObserver {
     } catch (error) {
       this.#failed(error);
     }
+    this.#logs.set(id, { engine, firstIndex: engine.status.firstIndex });
     if (start.untrusted) this.marks.hit("untrusted start");
   }
 
@@ -58,6 +61,11 @@ export class WorldObserver implements EngineObserver {
       this.#failed(error);
     }
     if (input.type === "applied") this.#applied(id, input.index);
+    const log = this.#logs.get(id);
+    if (log === undefined) return;
+    const { firstIndex } = log.engine.status;
+    if (input.type === "trim" && firstIndex > log.firstIndex) this.marks.hit("log trimmed");
+    log.firstIndex = firstIndex;
   }
 
   drained(id: MemberId, life: number, effects: Effects, status: Status): void {

@@ -17,6 +17,7 @@ import { Timeline } from "../../virtual/timeline.ts";
 import type { Violation } from "../history.ts";
 import type { Plan } from "../plan/plan.ts";
 import { Trace } from "../trace.ts";
+import { Front } from "./front.ts";
 import { Line } from "./line.ts";
 import { type MangleRates, mangled, unmangled } from "./mangler.ts";
 import { type WorldMember as Member, WorldMember } from "./member.ts";
@@ -134,6 +135,7 @@ export class World {
       slot,
       name,
       machine,
+      front: new Front(cluster.watchPaceMsPerWatcher, this.observer.marks),
       member: options,
       kind: this.#kind,
       tuning: cluster.tuning,
@@ -149,8 +151,21 @@ export class World {
       },
     });
     this.members.push(member);
-    this.calmDisk(member);
+    this.#setUpDisk(member);
     return member;
+  }
+
+  #setUpDisk(member: Member): void {
+    const { directIo } = this.plan.cluster;
+    const { marks } = this.observer;
+    const { disk } = member.machine;
+    disk.directIo = directIo && {
+      ...directIo,
+      mayBlock: () => directIo.ownsThread && member.replica?.counters.peers.size === 0,
+      onEvent: (event) => marks.hit(event),
+    };
+    disk.onOperation = (_number, operation, path) => marks.diskOperation(operation, path);
+    this.calmDisk(member);
   }
 
   /** As quick as a disk of this plan is when nothing is wrong with it. */

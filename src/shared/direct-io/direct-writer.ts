@@ -1,0 +1,100 @@
+/**
+ * Durable appends with `O_DIRECT | O_DSYNC`: one system call, and no page cache to fill and write back. The real disk and
+ * the simulated disk both use this class, and supply only the system call.
+ *
+ * Direct IO transfers whole blocks, as writeback does. Each write repeats the earlier bytes of its first block, and
+ * fills its last block with zeros:
+ *
+ *     | earlier bytes | pieces ... | zeros |
+ *     ^ block boundary                     ^ block boundary
+ */
+import type { DiskFile } from "../../environment.ts";
+
+export const BLOCK_BYTES = 4096;
+/** An append may block its thread if it is this small, and recent ones took less than this on average. */
+const BLOCKING_BYTES = 16 * 1024;
+const BLOCKING_MS = 1;
+
+/** A file that is open with `O_DIRECT | O_DSYNC`. */
+export interface DirectDescriptor {
+  /** Aligned memory, in whole blocks. Larger appends go through the page cache. */
+  readonly buffer: Uint8Array;
+  /**
+   * Writes the first `length` bytes of the buffer, and resolves to the number written.
+   * @param blocking wait in the calling thread instead of the thread pool
+   */
+  write(length: number, position: number, blocking: boolean): Promise<number>;
+}
+
+export interface DirectWriterOptions {
+  readonly descriptor: DirectDescriptor;
+  /** The same file, through the page cache. */
+  readonly cached: Pick<DiskFile, "read" | "writeAndSync">;
+  readonly now: () => number;
+  readonly mayBlock: () => boolean;
+}
+
+export class DirectWriter {
+  readonly #options: DirectWriterOptions;
+  /** The file offset at which the partial block at the start of the buffer ends. */
+  #end = 0;
+  #supported = true;
+  /** The moving average of the duration of appends. */
+  #appendMs = BLOCKING_MS;
+
+  constructor(options: DirectWriterOptions) {
+    this.#options = options;
+  }
+
+  /** See `DiskFile.append`. */
+  async append(pieces: readonly Uint8Array[], offset: number): Promise<void> {
+    const { descriptor, cached, now, mayBlock } = this.#options;
+    let bytes = 0;
+    for (const piece of pieces) bytes += piece.length;
+    const fits = bytes <= descriptor.buffer.length - BLOCK_BYTES;
+    if (!this.#supported || !fits) return await cached.writeAndSync(pieces, offset);
+    if (offset !== this.#end && offset % BLOCK_BYTES !== 0) await this.#loadFirstBlock(offset);
+    const blocking = bytes <= BLOCKING_BYTES && this.#appendMs < BLOCKING_MS && mayBlock();
+    const startedAt = now();
+    if (!(await this.#write(pieces, offset, blocking))) await cached.writeAndSync(pieces, offset);
+    this.#appendMs += (now() - startedAt - this.#appendMs) / 8;
+  }
+
+  /** The file was changed through another descriptor. */
+  invalidate(): void {
+    this.#end = 0;
+  }
+
+  async #loadFirstBlock(offset: number): Promise<void> {
+    const earlier = new Uint8Array(offset % BLOCK_BYTES);
+    await this.#options.cached.read(earlier, offset - earlier.length);
+    this.#options.descriptor.buffer.set(earlier);
+  }
+
+  /** Resolves to true once the pieces are durable, or to false if all must be written again through the page cache. */
+  async #write(pieces: readonly Uint8Array[], offset: number, blocking: boolean): Promise<boolean> {
+    const { descriptor } = this.#options;
+    const { buffer } = descriptor;
+    let used = offset % BLOCK_BYTES;
+    const position = offset - used;
+    for (const piece of pieces) {
+      buffer.set(piece, used);
+      used += piece.length;
+    }
+    const length = Math.ceil(used / BLOCK_BYTES) * BLOCK_BYTES;
+    buffer.fill(0, used, length);
+    this.invalidate();
+    try {
+      if ((await descriptor.write(length, position, blocking)) < length) return false;
+    } catch (error) {
+      const { code } = error as { code?: unknown };
+      if (code === "EINVAL") this.#supported = false;
+      // The write or the sync may have run out of space. Separate calls tell which.
+      else if (code !== "ENOSPC" && code !== "EDQUOT") throw error;
+      return false;
+    }
+    if (used > BLOCK_BYTES) buffer.copyWithin(0, used - (used % BLOCK_BYTES), used);
+    this.#end = position + used;
+    return true;
+  }
+}

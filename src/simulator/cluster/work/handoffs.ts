@@ -1,0 +1,14 @@
+import type { Truth } from "../history.ts";
+import type { Marks } from "../marks.ts";
+
+export const HANDOFF_MARK = "queue message handed off";
+/** A consumer's inbox key: see `Layout.inbox`. */
+const INBOX = /^queue\/[^/]+\/\/f\/m\//;
+
+/** Counts the messages that a sender claimed for a waiting consumer. */
+export function markHandoffs({ changes }: Truth, marks: Marks): void {
+  const handoffs = changes
+    .flatMap(({ events }) => events)
+    .filter(({ type, kv }) => type === "put" && INBOX.test(kv.key));
+  marks.track(HANDOFF_MARK, () => handoffs.length);
+}

@@ -1,0 +1,34 @@
+import type { SeededRandom } from "../../server/consensus/random.ts";
+import type { DiskLatency, Step } from "./disk-call.ts";
+import type { Inode } from "./inode.ts";
+import type { VirtualProcess } from "./process.ts";
+
+export type DirectWriteEvent = "direct write" | "blocking direct write" | "short direct write" | "failed direct write";
+
+/** How a disk supports direct IO. */
+export interface DirectIo {
+  /** The size of the writer's buffer, in whole blocks. */
+  readonly bufferBytes: number;
+  /** The device's block size. With more than 4 KiB, most writes fail with EINVAL. */
+  readonly alignmentBytes: number;
+  /** The probability that a write stops early although there is space. */
+  readonly shortWriteChance: number;
+  /** Whether the process allows appends to block its thread. */
+  readonly mayBlock: () => boolean;
+  readonly onEvent: (event: DirectWriteEvent) => void;
+}
+
+/** What a file needs of its disk. */
+export interface FileDisk {
+  readonly timeline: { readonly now: number };
+  readonly latency: DiskLatency;
+  readonly directIo: DirectIo | null;
+  readonly random: SeededRandom;
+  readonly misdirects: (path: string, offset: number) => number;
+  run<T>(process: VirtualProcess, path: string, first: Step<T>): Promise<T>;
+  run<T>(process: VirtualProcess, path: string, first: Step<unknown>, last: Step<T>): Promise<T>;
+  /** How many of the bytes by which a file is to grow fit. */
+  roomFor(inode: Inode, growth: number): number;
+  /** A file's size has changed. */
+  resized(inode: Inode, growth: number): void;
+}
