@@ -7,6 +7,8 @@ import { Agent, type RequestOptions } from "node:https";
 import { join } from "node:path";
 import { after, suite, type TestContext, test } from "node:test";
 import tls from "node:tls";
+import { type Endpoint, readEndpoint } from "../../src/client/connection/grpc/endpoint.ts";
+import { grpcDialler } from "../../src/client/connection/grpc/grpc-dialler.ts";
 import { type ConnectOptions, connect } from "../../src/index.ts";
 import { inquire } from "../../src/server/peers/inquiry.ts";
 import { nodeEnvironment } from "../../src/shared/node/environment.ts";
@@ -141,6 +143,60 @@ for (const name of ["etcd", "quorate"]) {
       pki.crl([ann], "PEM", crl);
       assert.equal(await accepts(ann), false);
       assert.equal(await accepts(bob), isQuorate);
+    });
+
+    test("every certificate of a CA file is a trust anchor, and anyExtendedKeyUsage allows every usage", async (t) => {
+      const [CA, HOST] = ["basicConstraints=critical,CA:TRUE", "subjectAltName=IP:127.0.0.1"];
+      const ANY = "extendedKeyUsage=anyExtendedKeyUsage";
+      const leaf = (issuers: readonly Issued[], ...extensions: string[]): Issued => {
+        const issued = pki.custom("leaf", issuers[0] ?? null, [HOST, ...extensions]);
+        return { ...issued, cert: [issued, ...issuers].map(({ cert }) => cert).join("") };
+      };
+      const issuing = pki.custom("issuing", pki.ca, [CA]);
+      const sub = (...extensions: string[]): Issued => pki.custom("sub", issuing, extensions);
+      const shallow = sub(`${CA},pathlen:0`);
+      const pinned = pki.custom("pinned", pki.ca, [HOST]);
+      const member = pki.custom("member", issuing, [HOST, ANY]);
+      const [caFile, certFile] = [pki.path(), pki.path()];
+      writeFileSync(caFile, pinned.cert + issuing.cert);
+      writeFileSync(certFile, member.cert + issuing.cert + ca);
+      const [url, peer] = [await freeTlsUrl(), await freeTlsUrl()];
+      const files = Object.entries({ "cert-file": certFile, "key-file": member.keyFile, "trusted-ca-file": caFile });
+      const flags = files.flatMap(([flag, path]) => [[flag, path] as const, [`peer-${flag}`, path] as const]);
+      await serve(t, url, peer, Object.fromEntries(flags));
+
+      const cases: Record<string, readonly [Issued, boolean]> = {
+        "issued by the intermediate": [leaf([issuing]), true],
+        "listed itself": [pinned, true],
+        "issued by the root in the member's chain file": [leaf([pki.ca]), false],
+        "issued by a listed certificate that is no CA": [leaf([pinned]), false],
+        "for servers only": [leaf([issuing], "extendedKeyUsage=serverAuth"), false],
+        "any usage": [leaf([issuing], ANY), true],
+        "CA with any usage": [leaf([sub(CA, ANY)]), true],
+        "any usage, self-signed": [leaf([], ANY), false],
+        "any usage, other CA": [leaf([pki.ca], ANY), false],
+        "any usage, other CA with the same name": [leaf([pki.custom("issuing", null, [CA])], ANY), false],
+        "any usage, issuer is no CA": [leaf([sub("basicConstraints=CA:FALSE")], ANY), false],
+        "any usage, issuer is listed but no CA": [leaf([pinned], ANY), false],
+        "any usage, CA for servers only": [leaf([sub(CA, "extendedKeyUsage=serverAuth")], ANY), false],
+        "any usage, path too long": [leaf([pki.custom("deep", shallow, [CA]), shallow], ANY), false],
+        "any usage, excluded name": [leaf([sub(CA, "nameConstraints=excluded;IP:127.0.0.0/255.0.0.0")], ANY), false],
+        "any usage, unknown critical extension": [leaf([issuing], ANY, "1.2.3.4=critical,DER:0500"), false],
+      };
+      for (const [what, [{ cert, key }, expected]] of Object.entries(cases)) {
+        const options = { cert, key, rejectUnauthorized: false };
+        assert.equal(await responds(`${url}/version`, options), expected, what);
+        assert.equal(await acceptsPeer(peer, options), expected, `peer: ${what}`);
+      }
+
+      const identity = { cert: pinned.cert, key: pinned.key };
+      for (const trusted of [issuing.cert, member.cert, pinned.cert.trim() + issuing.cert]) {
+        await assertServesGrpc(url, { tls: { ...identity, ca: trusted } });
+      }
+      for (const wrong of [{ ca: pinned.cert }, { ca: new Uint8Array(0) }, { ca: issuing.cert, serverName: "other" }]) {
+        const dialler = grpcDialler(readEndpoint(url) as Endpoint, { tls: { ...identity, ...wrong } });
+        await assert.rejects(dialler.dial(PATIENCE_MS), /certificate/);
+      }
     });
 
     test("peer certificates are checked against allowed CNs, the CRL and the source address", async (t) => {

@@ -1,7 +1,7 @@
 /** Certificates, CRLs and an HTTP client for the TLS tests. */
 import { execFileSync } from "node:child_process";
-import { X509Certificate } from "node:crypto";
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { generateKeyPairSync, X509Certificate } from "node:crypto";
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { tmpdir } from "node:os";
@@ -12,6 +12,8 @@ export interface Issued extends KeyPair {
   readonly certFile: string;
   readonly keyFile: string;
 }
+
+type Five = [string, string, string, string, string];
 
 export class Pki {
   readonly folder: string = mkdtempSync(join(tmpdir(), "quorate-tls-"));
@@ -27,6 +29,23 @@ export class Pki {
   issue(commonName: string, request: Partial<CertificateRequest> = {}): Issued {
     const { cert, key } = issueCertificate({ commonName, hosts: ["127.0.0.1"], days: 9, issuer: this.ca, ...request });
     return this.#store({ cert: cert + (request.issuer?.cert ?? ""), key });
+  }
+
+  /** Issues with openssl, which takes any extension and expiry. The certificate file has no intermediates. */
+  custom(commonName: string, issuer: Issued | null, extensions: readonly string[], expiresAt?: number): Issued {
+    const [keyFile, certFile, request, index, config] = Array.from({ length: 5 }, () => this.path()) as Five;
+    const openssl = (...args: string[]): unknown => execFileSync("openssl", args, { stdio: "pipe" });
+    const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+    writeFileSync(keyFile, privateKey.export({ type: "pkcs8", format: "pem" }));
+    writeFileSync(index, "");
+    const settings = [`database=${index}`, `new_certs_dir=${this.folder}`, "rand_serial=yes", "default_md=sha256"];
+    const sections = ["policy=names", "x509_extensions=more", "[names]", "commonName=supplied", "[more]"];
+    writeFileSync(config, ["[ca]", "default_ca=own", "[own]", ...settings, ...sections, ...extensions, ""].join("\n"));
+    openssl("req", "-new", "-key", keyFile, "-subj", `/CN=${commonName}`, "-out", request);
+    const signer = issuer ? ["-cert", issuer.certFile, "-keyfile", issuer.keyFile] : ["-selfsign", "-keyfile", keyFile];
+    const end = new Date(expiresAt ?? Date.now() + 86_400_000).toISOString().replace(/^\d\d|[-:T]|\.\d+/g, "");
+    openssl("ca", "-batch", "-notext", "-config", config, ...signer, "-enddate", end, "-in", request, "-out", certFile);
+    return { certFile, keyFile, cert: readFileSync(certFile, "utf8"), key: readFileSync(keyFile, "utf8") };
   }
 
   /** Writes a CRL with openssl, and returns its path. */

@@ -68,7 +68,7 @@ async function register(kv: Kv, token: string, self: InitialMember, notify: Noti
 function connectOptions(read: SettingReader): ConnectOptions {
   const files = Object.entries({ ca: "discovery-cacert", cert: "discovery-cert", key: "discovery-key" })
     .filter(([, flag]) => read.has(flag))
-    .map(([option, flag]) => [option, readTextFile(read.text(flag), { maxBytes: 1024 ** 2 })] as const);
+    .map(([option, flag]) => [option, Buffer.from(readTextFile(read.text(flag), { maxBytes: 1024 ** 2 }))] as const);
   const insecureSkipVerify = read.boolean("discovery-insecure-skip-tls-verify");
   const usesTls = files.length > 0 || insecureSkipVerify || !read.boolean("discovery-insecure-transport");
   const login = read.text("discovery-user");

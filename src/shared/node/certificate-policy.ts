@@ -2,7 +2,7 @@
 import type { X509Certificate } from "node:crypto";
 import dns from "node:dns";
 import { isIP } from "node:net";
-import type { Server, TLSSocket } from "node:tls";
+import type { TLSSocket } from "node:tls";
 import { addressesOf } from "./host-addresses.ts";
 import type { RevocationList } from "./revocation-list.ts";
 
@@ -16,19 +16,19 @@ export interface CertificatePolicy {
   readonly checksSource?: (certificate: X509Certificate) => boolean;
 }
 
-const clientChains = new WeakMap<TLSSocket, X509Certificate | undefined>();
+const chains = new WeakMap<TLSSocket, readonly X509Certificate[]>();
 
 /**
- * Keeps the intermediate certificates of a server's clients for the CRL check. Node returns them only to the first
- * caller of `getPeerX509Certificate`, and calls it itself before `secureConnection`. `keylog` is the only earlier event
- * that provides the socket in every handshake; the key material is not used.
+ * The certificates that the remote side sent, leaf first. Node returns intermediates only to the first caller of
+ * `getPeerX509Certificate`, and on a server calls it itself before `secureConnection`.
  */
-export function keepClientChains(server: Server): void {
-  server.on("keylog", (_line, socket) => {
-    if (clientChains.has(socket)) return;
-    clientChains.set(socket, undefined);
-    socket.prependOnceListener("secure", () => clientChains.set(socket, socket.getPeerX509Certificate()));
-  });
+export function presentedBy(socket: TLSSocket): readonly X509Certificate[] {
+  const known = chains.get(socket);
+  if (known !== undefined) return known;
+  const chain: X509Certificate[] = [];
+  for (let one = socket.getPeerX509Certificate(); one !== undefined; one = one.issuerCertificate) chain.push(one);
+  chains.set(socket, chain);
+  return chain;
 }
 
 /** Returns why the connection is rejected, or null. */
@@ -37,7 +37,8 @@ export async function policyProblem(
   socket: TLSSocket,
   isIncoming: boolean,
 ): Promise<string | null> {
-  const certificate = isIncoming && revoked !== null ? clientChains.get(socket) : socket.getPeerX509Certificate();
+  const presented = presentedBy(socket);
+  const [certificate] = presented;
   if (certificate === undefined) return "the remote side presented no certificate";
   const failed = "client certificate authentication failed";
   if (commonNames.length > 0) {
@@ -47,7 +48,7 @@ export async function policyProblem(
   if (hostnames.length > 0 && !hostnames.some((host) => isValidFor(certificate, host))) {
     return `${failed}: the certificate is not valid for ${hostnames.join(" or ")}`;
   }
-  const revocation = revoked?.problem(serialsOf(certificate)) ?? null;
+  const revocation = revoked?.problem(presented.map(({ serialNumber }) => serialNumber)) ?? null;
   if (revocation !== null) return revocation;
   const isUnixSocket = socket.localAddress === undefined;
   if (!isIncoming || isUnixSocket || checksSource?.(certificate) !== true) return null;
@@ -60,11 +61,6 @@ export function isValidFor(certificate: X509Certificate, host: string): boolean 
   const ip = host.replace(/^\[|\]$|%.*$/g, "");
   if (isIP(ip) !== 0) return certificate.checkIP(ip) !== undefined;
   return certificate.checkHost(host.replace(/\.$/, ""), { subject: "never", partialWildcards: false }) !== undefined;
-}
-
-/** Serial numbers of all certificates that the remote side sent. */
-function serialsOf({ serialNumber, issuerCertificate }: X509Certificate): string[] {
-  return [serialNumber, ...(issuerCertificate === undefined ? [] : serialsOf(issuerCertificate))];
 }
 
 async function sourceProblem(certificate: X509Certificate, source: string): Promise<string | null> {

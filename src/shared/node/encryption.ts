@@ -4,12 +4,13 @@
  *     incoming   requires a client certificate if `trustedCaFile` or `clientCertAuth` is set
  *     outgoing   requires a certificate for the dialled host
  *
- * A verified certificate must then pass the policy, before any of the connection's data is used.
+ * A verified certificate must then pass the policy, before any of the connection's data is used. Its connection is closed
+ * when it expires, is revoked or loses its CA.
  */
 import crypto from "node:crypto";
 import { unwatchFile, watchFile } from "node:fs";
 import { isIP, type Server, type ServerOpts, type Socket } from "node:net";
-import tls, {
+import {
   connect,
   createSecureContext,
   createServer,
@@ -21,10 +22,12 @@ import type { Address, Logger } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { socketHostName } from "../wire/urls.ts";
 import { checkedSocketPath } from "./bind.ts";
-import { type CertificatePolicy, keepClientChains, policyProblem } from "./certificate-policy.ts";
+import { type CertificatePolicy, policyProblem, presentedBy } from "./certificate-policy.ts";
 import { nodeClock } from "./clock.ts";
 import { onceAMinute } from "./once-a-minute.ts";
 import { readPemFile } from "./pem-file.ts";
+import { Trust } from "./trust.ts";
+import { VerifiedConnections } from "./verified-connections.ts";
 
 /** Paths of PEM files. */
 export interface CertificateFiles {
@@ -66,6 +69,7 @@ const BAD_CERTIFICATE = Uint8Array.of(21, 3, 3, 0, 2, 2, 42);
 const REJECTION_LINGER_MS = 2_000;
 
 interface Credentials {
+  readonly trust: Trust;
   readonly incoming: SecureContextOptions;
   readonly outgoing: SecureContext;
 }
@@ -75,6 +79,7 @@ export class Encryption implements Disposable {
   readonly #options: EncryptionOptions;
   readonly #servers = new Set<ReturnType<typeof createServer>>();
   readonly #warnRejected: (message: string) => void;
+  readonly #connections: VerifiedConnections;
   #credentials: Credentials;
 
   /** @throws QuorateError `CONFIG` naming the file that cannot be used */
@@ -83,6 +88,13 @@ export class Encryption implements Disposable {
     this.#options = options;
     this.#warnRejected = throttledWarning(options.logger);
     this.#credentials = read(files, options);
+    const warnClosed = throttledWarning(options.logger);
+    this.#connections = new VerifiedConnections({
+      trust: () => this.#credentials.trust,
+      revoked: options.policy?.revoked ?? null,
+      closing: (socket, reason) =>
+        warnClosed(`closed the connection of a ${options.side}${sourceOf(socket)}: ${reason}`),
+    });
     const interval = options.lookEveryMs ?? LOOK_EVERY_MS;
     for (const path of pathsOf(files)) watchFile(path, { persistent: false, interval }, this.#readAgain);
   }
@@ -98,7 +110,14 @@ export class Encryption implements Disposable {
       handshakeTimeout: handshakeMs,
       ...(protocols === undefined ? {} : { ALPNProtocols: [...protocols] }),
     });
-    if (this.#options.policy?.revoked) keepClientChains(server);
+    this.#credentials.trust.applyTo(server);
+    if (requestCert) {
+      onHandshake(server, (socket) => {
+        socket.prependOnceListener("secure", () => presentedBy(socket));
+        // Prepended last, because it needs the chain that `presentedBy` takes.
+        this.#credentials.trust.acceptAnyUsage(socket, "client");
+      });
+    }
     // Log alerts written for etcd match this text.
     const rejected = `rejected connection on ${side} endpoint`;
     const [warnHandshake, warnPolicy] = [throttledWarning(logger), throttledWarning(logger)];
@@ -128,7 +147,7 @@ export class Encryption implements Disposable {
   /** Starts a connection. After `secureConnect`, the caller must `verify` it. */
   connect({ host, port, path }: Address, options: { readonly noDelay: boolean }): TLSSocket {
     const name = path === undefined ? host : socketHostName(path);
-    return connect({
+    const socket = connect({
       ...options,
       ...(path === undefined ? { port } : { path: checkedSocketPath(path) }),
       // SNI cannot carry an IP address. Without it, Node checks the certificate against `host`.
@@ -137,12 +156,15 @@ export class Encryption implements Disposable {
       secureContext: this.#credentials.outgoing,
       rejectUnauthorized: this.#options.skipsVerification !== true,
     });
+    this.#credentials.trust.acceptAnyUsage(socket, "server");
+    return socket;
   }
 
   /** Applies the policy after a handshake. Returns null, or closes the socket and returns the reason. */
   async verify(socket: TLSSocket, isIncoming: boolean): Promise<string | null> {
-    const { policy, exchangesRejections = false } = this.#options;
+    const { policy, exchangesRejections = false, skipsVerification = false } = this.#options;
     socket.on("error", () => socket.destroy());
+    if (!skipsVerification) this.#connections.add(socket, presentedBy(socket));
     if (policy === undefined) return null;
     if (exchangesRejections) this.#watchForRejection(socket);
     const problem = await policyProblem(policy, socket, isIncoming).catch(reasonOf);
@@ -174,7 +196,10 @@ export class Encryption implements Disposable {
     const { logger, side } = this.#options;
     try {
       this.#credentials = read(this.#files, this.#options);
-      for (const server of this.#servers) server.setSecureContext(this.#credentials.incoming);
+      for (const server of this.#servers) {
+        server.setSecureContext(this.#credentials.incoming);
+        this.#credentials.trust.applyTo(server);
+      }
       logger.info({}, `reloaded the certificates for ${side}s`);
     } catch (error) {
       // One of them may be new, and the other not yet.
@@ -199,6 +224,16 @@ const REASONS: Readonly<Record<string, string>> = {
   ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE: "the remote side presented no certificate",
 };
 
+/** `keylog` is the only event that provides the socket during every handshake. The key material is not used. */
+function onHandshake(server: ReturnType<typeof createServer>, handle: (socket: TLSSocket) => void): void {
+  const seen = new WeakSet<TLSSocket>();
+  server.on("keylog", (_line, socket) => {
+    if (seen.has(socket)) return;
+    seen.add(socket);
+    handle(socket);
+  });
+}
+
 function throttledWarning(logger: Logger): (message: string) => void {
   let last = "";
   const tell = onceAMinute(nodeClock, (count) => logger.warn({ refused: count }, last));
@@ -217,21 +252,29 @@ function pathsOf({ certFile, keyFile, trustedCaFile, clientCertFile, clientKeyFi
   return [...paths].filter((path) => path !== undefined);
 }
 
-function read(files: CertificateFiles, { context, policy, clientCertAuth }: EncryptionOptions): Credentials {
+function read(files: CertificateFiles, { context, policy, clientCertAuth, logger }: EncryptionOptions): Credentials {
   const { certFile, keyFile, trustedCaFile, clientCertFile, clientKeyFile } = files;
   const verifies = clientCertAuth === true || policy !== undefined;
+  const withoutFile = (): Trust => (verifies ? Trust.system() : Trust.default());
+  const trust = trustedCaFile === undefined ? withoutFile() : readTrust(trustedCaFile, logger);
   const incoming: SecureContextOptions = {
     minVersion: "TLSv1.2",
     ...context,
     ...readPair(certFile, keyFile),
-    ...(trustedCaFile === undefined ? verifies && systemCas() : { ca: readPem(trustedCaFile) }),
-    // A resumed session has no intermediate certificates to check against the CRL.
-    ...(policy?.revoked ? { secureOptions: crypto.constants.SSL_OP_NO_TICKET } : {}),
+    ...trust.options,
+    // OpenSSL does not verify the certificate of a resumed session.
+    ...(clientCertAuth === true || trustedCaFile !== undefined
+      ? { secureOptions: crypto.constants.SSL_OP_NO_TICKET }
+      : {}),
   };
   const clientPair = readPair(clientCertFile, clientKeyFile);
   try {
     const own = createSecureContext(incoming);
-    return { incoming, outgoing: clientPair === null ? own : createSecureContext({ ...incoming, ...clientPair }) };
+    return {
+      trust,
+      incoming,
+      outgoing: clientPair === null ? own : createSecureContext({ ...incoming, ...clientPair }),
+    };
   } catch (error) {
     throw unusable(
       `${pathsOf(files).join(", ")} cannot be used together`,
@@ -245,9 +288,13 @@ function readPair(certFile: string | undefined, keyFile: string | undefined): Se
   return certFile === undefined || keyFile === undefined ? null : { cert: readPem(certFile), key: readPem(keyFile) };
 }
 
-/** Before Node 22.15, only Node's bundled CAs are available. */
-function systemCas(): SecureContextOptions {
-  return typeof tls.getCACertificates === "function" ? { ca: tls.getCACertificates("system") } : {};
+function readTrust(path: string, logger: Logger): Trust {
+  const trust = Trust.of(readPem(path));
+  const damaged = (trust.options.ca?.length ?? 0) - trust.anchors.length;
+  if (trust.anchors.length === 0) {
+    logger.warn({}, `${path} has no readable certificate, so every certificate is rejected: add the CA's certificate`);
+  } else if (damaged > 0) logger.warn({ damaged }, `ignoring damaged certificates in ${path}: replace them`);
+  return trust;
 }
 
 function readPem(path: string): string {

@@ -9,6 +9,9 @@ const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /** Shorter than the idle timeout of common proxies, so that a request rarely meets a closing connection. */
 const IDLE_TIMEOUT_MS = 20_000;
 
+/** The server's certificate is not verified in a resumed TLS session, and may have expired. */
+export const NO_RESUMPTION: AgentOptions = { maxCachedSessions: 0 };
+
 export interface HttpRequest {
   readonly method: string;
   readonly url: string | URL;
@@ -54,7 +57,7 @@ export class HttpClient {
   constructor(options: AgentOptions = {}) {
     const pooled = { keepAlive: true, timeout: IDLE_TIMEOUT_MS, ...options };
     this.#plain = new Agent(pooled);
-    this.#secure = new SecureAgent(pooled);
+    this.#secure = new SecureAgent({ ...pooled, ...NO_RESUMPTION });
   }
 
   /** Resolves with the response, whatever its status. Rejects with `HttpFailure`. */

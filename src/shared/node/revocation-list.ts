@@ -4,12 +4,11 @@
  * a large list is reloaded on the member's event loop.
  */
 import { statSync } from "node:fs";
+import { children, elements, INTEGER, MalformedDer, SEQUENCE } from "./der.ts";
 import { readFileBytes } from "./text-reader.ts";
 
 const LIMIT = { maxBytes: 16 * 1024 * 1024, remedy: "remove expired certificates from the CRL" };
 const PEM_BLOCK = /-----BEGIN X509 CRL-----([^-]*)/g;
-const INTEGER = 0x02;
-const SEQUENCE = 0x30;
 const TIMES: readonly (number | undefined)[] = [0x17, 0x18];
 
 export class RevocationList {
@@ -23,16 +22,28 @@ export class RevocationList {
 
   /** Returns why certificates with these hexadecimal serial numbers are rejected, or null. An unusable file rejects all. */
   problem(serials: readonly string[]): string | null {
+    return this.refresh() ?? this.revocation(serials);
+  }
+
+  /** Loads the file if it has changed. Returns why it is unusable, or null. */
+  refresh(): string | null {
     try {
-      this.#refresh();
+      this.#load();
+      return null;
     } catch (error) {
-      return `cannot load the CRL ${this.#path}: ${(error as Error).message}; all certificates are rejected until it is replaced`;
+      const why =
+        error instanceof MalformedDer ? "it is not a complete CRL in DER or PEM format" : (error as Error).message;
+      return `cannot load the CRL ${this.#path}: ${why}; all certificates are rejected until it is replaced`;
     }
+  }
+
+  /** Like `problem`, but by the last list that could be loaded. */
+  revocation(serials: readonly string[]): string | null {
     const revoked = serials.map(normalized).find((serial) => this.#serials.has(serial));
     return revoked === undefined ? null : `certificate serial ${revoked} is revoked in ${this.#path}`;
   }
 
-  #refresh(): void {
+  #load(): void {
     const { ino, size, ctimeNs } = statSync(this.#path, { bigint: true });
     const version = `${ino} ${size} ${ctimeNs}`;
     if (version === this.#version) return;
@@ -45,49 +56,22 @@ export class RevocationList {
   }
 }
 
-interface Element {
-  readonly tag: number;
-  readonly content: Buffer;
-}
-
 function revokedSerials(der: Buffer): string[] {
   const [list] = elements(der);
   const [signed] = children(list);
   // [version] signature issuer thisUpdate [nextUpdate] [revokedCertificates] [extensions]
   const fields = [...children(signed)];
   const thisUpdate = fields[0]?.tag === INTEGER ? 3 : 2;
-  if (!TIMES.includes(fields[thisUpdate]?.tag)) throw malformed();
+  if (!TIMES.includes(fields[thisUpdate]?.tag)) throw new MalformedDer();
   const entries = fields.slice(thisUpdate).find(({ tag }) => tag === SEQUENCE);
   if (entries === undefined) return [];
   return Array.from(children(entries), (entry) => {
     const [serial] = children(entry);
-    if (serial?.tag !== INTEGER || serial.content.length === 0) throw malformed();
+    if (serial?.tag !== INTEGER || serial.content.length === 0) throw new MalformedDer();
     return BigInt.asIntN(8 * serial.content.length, BigInt(`0x${serial.content.toString("hex")}`)).toString(16);
   });
 }
 
-function children(sequence: Element | undefined): Iterable<Element> {
-  if (sequence?.tag !== SEQUENCE) throw malformed();
-  return elements(sequence.content);
-}
-
-function* elements(bytes: Buffer): Iterable<Element> {
-  for (let at = 0; at < bytes.length; ) {
-    const first = bytes[at + 1] ?? 0;
-    const lengthBytes = first > 0x80 ? first - 0x80 : 0;
-    const start = at + 2 + lengthBytes;
-    if (first === 0x80 || lengthBytes > 4 || start > bytes.length) throw malformed();
-    const end = start + (lengthBytes === 0 ? first : bytes.readUIntBE(at + 2, lengthBytes));
-    if (end > bytes.length) throw malformed();
-    yield { tag: bytes.readUInt8(at), content: bytes.subarray(start, end) };
-    at = end;
-  }
-}
-
 function normalized(serial: string): string {
   return serial.toLowerCase().replace(/^(-?)0+(?=.)/, "$1");
-}
-
-function malformed(): Error {
-  return new Error("it is not a complete CRL in DER or PEM format");
 }

@@ -6,6 +6,7 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { type Spec, STRICT } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { NO_RESUMPTION } from "../../../shared/node/http-client.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import { unavailable } from "../../drivers/errors.ts";
@@ -32,9 +33,10 @@ export const REMOTE: Spec<RemoteStorageOptions> = {
 };
 
 export function agentOptions(tls: TlsOptions | undefined): AgentOptions {
-  if (tls === undefined) return {};
+  if (tls === undefined) return NO_RESUMPTION;
   const { context, serverName, insecureSkipVerify } = encryptionOf(tls);
   return {
+    ...NO_RESUMPTION,
     secureContext: context,
     rejectUnauthorized: !insecureSkipVerify,
     ...(serverName && { servername: serverName }),

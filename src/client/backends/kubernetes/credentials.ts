@@ -1,6 +1,7 @@
 /** The headers and TLS settings of a request. Files are read each time, because the kubelet rotates them. */
 import { readFileSync } from "node:fs";
 import type { AgentOptions, RequestOptions } from "node:https";
+import { Trust } from "../../../shared/node/trust.ts";
 import { authFailed } from "../../drivers/errors.ts";
 import type { ClusterConfig } from "./config.ts";
 import type { ClientLibrary, KubeConfig } from "./library.ts";
@@ -59,6 +60,7 @@ export class Credentials {
     if (headers["Authorization"]) headers["Authorization"] = headers["Authorization"].trim();
     if (impersonatedUser) headers["Impersonate-User"] = impersonatedUser;
     const { ca, cert, key, servername, rejectUnauthorized = true } = options;
-    return { headers, tls: { ca, cert, key, rejectUnauthorized, ...(servername && { servername }) } };
+    const trust = ca ? Trust.of([ca].flat().join("\n")).options : {};
+    return { headers, tls: { ...trust, cert, key, rejectUnauthorized, ...(servername && { servername }) } };
   }
 }

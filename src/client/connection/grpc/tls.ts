@@ -1,6 +1,7 @@
 import { isIP } from "node:net";
 import { type ConnectionOptions, connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
 import { checkedSocketPath } from "../../../shared/node/bind.ts";
+import { Trust } from "../../../shared/node/trust.ts";
 import { storeErrors } from "../errors.ts";
 import type { Endpoint } from "./endpoint.ts";
 import type { TlsOptions } from "./options.ts";
@@ -8,6 +9,7 @@ import type { TlsOptions } from "./options.ts";
 /** How connections to one endpoint are encrypted. */
 export interface Encryption {
   readonly context: SecureContext;
+  readonly trust: Trust;
   /** The name that the server's certificate must have; undefined: the endpoint's address. */
   readonly serverName: string | undefined;
   readonly insecureSkipVerify: boolean;
@@ -18,8 +20,10 @@ export function encryptionOf({ ca, cert, key, serverName, insecureSkipVerify = f
   const pem = (text: string | Uint8Array | undefined): string | undefined =>
     typeof text === "object" ? new TextDecoder().decode(text) : text;
   try {
-    const context = createSecureContext({ ca: pem(ca), cert: pem(cert), key: pem(key), minVersion: "TLSv1.2" });
-    return { context, serverName, insecureSkipVerify };
+    // An empty string stands for an unset variable, as in `node:tls`.
+    const trust = ca ? Trust.of(pem(ca) ?? "") : Trust.default();
+    const context = createSecureContext({ ...trust.options, cert: pem(cert), key: pem(key), minVersion: "TLSv1.2" });
+    return { context, trust, serverName, insecureSkipVerify };
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
     throw storeErrors.invalidArgument(`invalid tls options: ${why}: pass ca, cert and key in PEM format`);
@@ -28,13 +32,13 @@ export function encryptionOf({ ca, cert, key, serverName, insecureSkipVerify = f
 
 /** Connects to `ip` or the Unix socket, and emits `secureConnect` once the certificate is verified against the endpoint's host. */
 export function connectEncrypted({ host, port, path }: Endpoint, ip: string, encryption: Encryption): TLSSocket {
-  const { context, serverName, insecureSkipVerify } = encryption;
+  const { context, trust, serverName, insecureSkipVerify } = encryption;
   // TLS forbids to announce an address as a name; without one Node checks the certificate against the address itself.
   const name = serverName ?? (isIP(host) === 0 ? host : undefined);
   const verification: ConnectionOptions = insecureSkipVerify
     ? { rejectUnauthorized: false, checkServerIdentity: () => undefined }
     : {};
-  return connect({
+  const socket = connect({
     host: ip,
     ...(path === undefined ? { port } : { path: checkedSocketPath(path) }),
     secureContext: context,
@@ -42,4 +46,6 @@ export function connectEncrypted({ host, port, path }: Endpoint, ip: string, enc
     ...(name === undefined ? {} : { servername: name }),
     ...verification,
   });
+  trust.acceptAnyUsage(socket, "server");
+  return socket;
 }

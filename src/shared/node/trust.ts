@@ -1,0 +1,84 @@
+/**
+ * Which certificates a TLS endpoint trusts. As in Go, every certificate of a CA file is a trust anchor, self-signed or
+ * not, and `anyExtendedKeyUsage` allows every usage.
+ *
+ * Node has no public API for either on a server. If its internals change, these certificates are rejected; no other
+ * certificate is accepted.
+ */
+import { X509Certificate } from "node:crypto";
+import tls, { type DetailedPeerCertificate, type SecureContextOptions, type Server, type TLSSocket } from "node:tls";
+import { CLIENT_AUTH, hasPathFor, SERVER_AUTH } from "./certificate-path.ts";
+
+const PEM_BLOCK = /-----BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-----([^-]*)/g;
+
+export class Trust {
+  /** For `createSecureContext` and `tls.connect`. A server also needs `applyTo`. */
+  readonly options: Pick<SecureContextOptions, "allowPartialTrustChain"> & { ca?: string[] };
+  #anchors: readonly X509Certificate[] | undefined;
+
+  private constructor(options: Trust["options"]) {
+    this.options = options;
+  }
+
+  /** Trusts exactly the certificates in this PEM text. If it has none, nothing is trusted. */
+  static of(pem: string): Trust {
+    // OpenSSL stops at the first block that it cannot read, such as one that starts in the middle of a line.
+    const ca = Array.from(pem.matchAll(PEM_BLOCK), ([, label = "", text = ""]) => {
+      const lines = text.replace(/\s/g, "").replace(/.{1,64}/g, "$&\n");
+      return `-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`;
+    });
+    return new Trust({ ca, allowPartialTrustChain: true });
+  }
+
+  /** Node's default CAs. */
+  static default(): Trust {
+    return new Trust({});
+  }
+
+  /** Before Node 22.15, only Node's bundled CAs are available. */
+  static system(): Trust {
+    return new Trust(typeof tls.getCACertificates === "function" ? { ca: tls.getCACertificates("system") } : {});
+  }
+
+  get anchors(): readonly X509Certificate[] {
+    this.#anchors ??= (this.options.ca ?? tls.getCACertificates?.() ?? tls.rootCertificates).flatMap((pem) => {
+      try {
+        return new X509Certificate(pem);
+      } catch {
+        return [];
+      }
+    });
+    return this.#anchors;
+  }
+
+  /** Call it after each change of the server's secure context, from which Node drops `allowPartialTrustChain`. */
+  applyTo(server: Server): void {
+    const { _sharedCreds: shared } = server as { _sharedCreds?: { context?: { setAllowPartialTrustChain?(): void } } };
+    if (this.options.allowPartialTrustChain) shared?.context?.setAllowPartialTrustChain?.();
+  }
+
+  /** Call it before the socket's handshake ends. Node still checks the host name. */
+  acceptAnyUsage(socket: TLSSocket, remote: "client" | "server"): void {
+    socket.prependOnceListener("secure", () => {
+      const { _handle: handle } = socket as { _handle?: { verifyError?(): { code?: string } | null } };
+      if (handle?.verifyError?.()?.code !== "INVALID_PURPOSE") return;
+      // OpenSSL reports only its last error, which may hide an unknown issuer. So the whole path is verified again.
+      if (this.#allows(socket, remote === "client" ? CLIENT_AUTH : SERVER_AUTH)) handle.verifyError = () => null;
+    });
+  }
+
+  #allows(socket: TLSSocket, usage: string): boolean {
+    try {
+      const chain = new Set<DetailedPeerCertificate>();
+      // A self-signed certificate is its own issuer.
+      for (let one = socket.getPeerCertificate(true); one?.raw && !chain.has(one); one = one.issuerCertificate) {
+        chain.add(one);
+      }
+      const presented = Array.from(chain, ({ raw }) => new X509Certificate(raw));
+      return hasPathFor(usage, presented, this.anchors);
+    } catch {
+      // OpenSSL's rejection stands for a certificate that cannot be parsed.
+      return false;
+    }
+  }
+}
