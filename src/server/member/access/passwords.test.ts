@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { scryptSync } from "node:crypto";
 import { test } from "node:test";
 import type { Requester } from "./crypto-queue.ts";
 import { Passwords } from "./passwords.ts";
@@ -14,6 +15,28 @@ test("a password matches only its own hashes", async () => {
   assert.notEqual(one, two);
   for (const hashed of [one, two, one]) assert.equal(await passwords.isRight("ann", "a", hashed, call), true);
   for (const hashed of [one, "", null]) assert.equal(await passwords.isRight("ann", "", hashed, call), false);
+});
+
+test("trailing NUL bytes make a different password, and a released hash still matches", async () => {
+  const passwords = new Passwords();
+  const call = from("a:1");
+  const salt = Buffer.alloc(16, 7);
+  const released = (password: string): string =>
+    [salt, scryptSync(password, salt, 32, { N: 2 ** 14, r: 8, p: 5 })]
+      .map((part) => part.toString("base64url"))
+      .join(".");
+  const long = `${"x".repeat(64)}\0`;
+  const [plain, withNul] = [released("é"), await passwords.hash("é\0", call)];
+  for (const [password, hashed, expected] of [
+    ["é", plain, true],
+    ["é\0", plain, false],
+    ["é".padEnd(63, "\0"), plain, false],
+    ["é\0", withNul, true],
+    ["é", withNul, false],
+    [long, released(long), true],
+  ] as const) {
+    assert.equal(await passwords.isRight("ann", password, hashed, call), expected, JSON.stringify(password));
+  }
 });
 
 test("a burst of logins with the correct password succeeds", async () => {

@@ -6,6 +6,7 @@ import { RecentCache } from "./recent-cache.ts";
 /** OWASP's parameters for 16 MiB of memory. Stored hashes do not record them, so they are part of the disk format. */
 const COST = { N: 2 ** 14, r: 8, p: 5, maxmem: 64 * 2 ** 20 };
 const HASH_BYTES = 32;
+const HMAC_BLOCK_BYTES = 64;
 const MAX_QUEUED = 100;
 const CACHED_LOGINS = 5_000;
 
@@ -54,8 +55,19 @@ export class Passwords {
   }
 }
 
+/**
+ * scrypt uses the password as an HMAC key, which is padded with NUL bytes to a whole block: "a" and "a\0" would have the
+ * same hash. 0xff never occurs in UTF-8. The hashes of all other passwords are unchanged.
+ */
+function unambiguous(password: string): Buffer {
+  const bytes = Buffer.from(password);
+  return bytes.at(-1) === 0 && bytes.length <= HMAC_BLOCK_BYTES ? Buffer.concat([bytes, Uint8Array.of(0xff)]) : bytes;
+}
+
 function derive(password: string, salt: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    scrypt(password, salt, HASH_BYTES, COST, (error, key) => (error === null ? resolve(key) : reject(error)));
+    scrypt(unambiguous(password), salt, HASH_BYTES, COST, (error, key) =>
+      error === null ? resolve(key) : reject(error),
+    );
   });
 }
