@@ -3,6 +3,7 @@ import { HttpError } from "./http.ts";
 import type { Connection } from "./route.ts";
 
 const RECHECK_MS = 2_000;
+const MIN_PROBE_MS = 5_000;
 
 /** One set of credentials (possibly none), its lazily connected client, and whether the cluster accepts it. */
 export class Identity {
@@ -59,8 +60,10 @@ export class Identity {
   }
 
   async #probe(): Promise<boolean> {
+    // The probe includes the login.
+    const timeoutMs = Math.max(MIN_PROBE_MS, this.connection?.options.timeoutMs ?? 0);
     try {
-      await (await this.client()).kv.get("quorate-dashboard-probe", { consistency: "serializable", timeoutMs: 5_000 });
+      await (await this.client()).kv.get("quorate-dashboard-probe", { consistency: "serializable", timeoutMs });
     } catch (error) {
       if (isUnauthenticated(error)) {
         this.refused();

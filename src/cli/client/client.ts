@@ -121,14 +121,16 @@ export class ClusterClient {
   }
 
   async #withToken<T>(channel: Channel, make: (channel: Channel, token: string) => Promise<T>): Promise<T> {
-    const token = await this.#credentials.tokenFor({ channel }, UNLIMITED);
+    const logIn = (): Promise<string> =>
+      this.#credentials.tokenFor({ channel }, UNLIMITED, this.#options.commandTimeoutMs);
+    const token = await logIn();
     try {
       return await make(channel, token);
     } catch (error) {
       // Nothing was done: the token has ended, or there was none.
       if (!(error instanceof CallFailure) || verdictOf(error).remedy !== "token") throw error;
       this.#credentials.refused(token, error);
-      return await make(channel, await this.#credentials.tokenFor({ channel }, UNLIMITED));
+      return await make(channel, await logIn());
     }
   }
 
@@ -212,7 +214,7 @@ export class ClusterClient {
   }
 }
 
-/** A token is waited for as long as its exchange takes, which has a limit of its own. */
+/** The login has its own timeout. */
 const UNLIMITED = { race: <T>(promise: Promise<T>): Promise<T> => promise };
 
 function unreachableError(failures: readonly string[]): QuorateError {

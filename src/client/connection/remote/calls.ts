@@ -14,7 +14,7 @@ import { CallFailure } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
 import { withQuotaRemedy } from "../no-space.ts";
 import { explainOversize } from "../request-size.ts";
-import type { Credentials } from "./credentials.ts";
+import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
 import type { Limit } from "./limit.ts";
 import type { Connected, Member } from "./member.ts";
@@ -100,7 +100,7 @@ export class Calls {
       let token: string | null = null;
       let sentAt = 0;
       try {
-        token = await credentials.tokenFor(connected, limit);
+        token = await credentials.tokenFor(connected, limit, this.#loginMs(limit, tried.size));
         sentAt = clock.now();
         const response = await make(connected, token, this.#attemptMs(kind, limit, tried.size), limit);
         members.answered(connected, kind.needsLeader);
@@ -147,11 +147,17 @@ export class Calls {
    * How long this attempt may take. A read leaves half of its time to other members: one that is frozen does not
    * answer at all. A write has only this.
    */
-  #attemptMs({ isRead }: CallKind, limit: Limit, tried: number): number {
+  #attemptMs({ isRead }: Pick<CallKind, "isRead">, limit: Limit, tried: number): number {
     const { leftMs } = limit;
     const halfMs = leftMs / 2;
     const isLast = !isRead || tried + 1 >= this.#options.members.size || halfMs < LEAST_ATTEMPT_MS;
     return Math.max(1, isLast ? leftMs : halfMs);
+  }
+
+  /** A login can be repeated, like a read. */
+  #loginMs(limit: Limit, tried: number): number {
+    const attemptMs = this.#attemptMs({ isRead: true }, limit, tried);
+    return Math.max(MIN_LOGIN_MS, Number.isFinite(attemptMs) ? attemptMs : this.#options.limits.timeoutMs);
   }
 
   #broken(limit: Limit, error: unknown): QuorateError {

@@ -99,3 +99,28 @@ test("a cluster without authentication takes everybody; when it is switched on, 
   });
   await world.play(store.range(rangeRequest("a")));
 });
+
+test("a slow login has as long as the call that waits for it", async () => {
+  const world = new StoreWorld();
+  const { member } = guarded(world);
+  member.on(
+    methods.authenticate,
+    () => new Promise((resolve) => world.clock.after(7_000, () => resolve({ token: "t" }))),
+  );
+  member.on(methods.put, () => wasPut(6));
+  await world.play(world.store([member], { user }).put(putOf("a", "1"), { timeoutMs: 30_000 }));
+  await world.play(world.store([member], { user, timeoutMs: 30_000 }).put(putOf("a", "2")));
+  assert.equal(member.callsOf(methods.authenticate).length, 2);
+});
+
+test("a login that one member never responds to is repeated at another", async () => {
+  const world = new StoreWorld();
+  const members = world.members("a:1", "b:1");
+  let logins = 0;
+  for (const member of members) {
+    member.on(methods.authenticate, () => (++logins === 1 ? new Promise(() => undefined) : { token: "t" }));
+    member.on(methods.put, () => wasPut(6));
+  }
+  await world.play(world.store(members, { user, timeoutMs: 30_000 }).put(putOf("a", "1")));
+  assert.equal(logins, 2);
+});

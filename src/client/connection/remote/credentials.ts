@@ -1,6 +1,6 @@
 import { GrpcStatus, type QuorateError } from "../../../errors.ts";
 import { authenticate } from "../../../shared/wire/methods.ts";
-import { CallFailure } from "../channel.ts";
+import { CallFailure, type Channel } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
 import type { Limit } from "./limit.ts";
 import type { Connected } from "./member.ts";
@@ -17,7 +17,8 @@ export class Credentials {
   readonly #user: UserCredentials | null;
   /** "": none is needed, or there is no user. */
   #token: string | null;
-  #exchange: Promise<string> | null = null;
+  /** By channel, so that a member that does not respond delays no login at another. */
+  readonly #exchanges = new Map<Channel, Promise<string>>();
 
   constructor(user: UserCredentials | null) {
     this.#user = user;
@@ -35,10 +36,15 @@ export class Credentials {
 
   /**
    * The token to send to any member; `connected` is asked if there is none.
+   * @param timeoutMs for the login, unless one is already in flight on that channel
    * @throws QuorateError UNAUTHENTICATED if the user or its password is wrong; CallFailure if the exchange failed
    */
-  async tokenFor(connected: Pick<Connected, "channel">, limit: Pick<Limit, "race">): Promise<string> {
-    return this.#token ?? (await limit.race(this.#exchanged(connected)));
+  async tokenFor(
+    { channel }: Pick<Connected, "channel">,
+    limit: Pick<Limit, "race">,
+    timeoutMs: number,
+  ): Promise<string> {
+    return this.#token ?? (await limit.race(this.#exchanged(channel, timeoutMs)));
   }
 
   /** A member does not take this one. @throws QuorateError UNAUTHENTICATED if there is no user to get another for */
@@ -65,17 +71,17 @@ export class Credentials {
     if (this.#user !== null) this.#token = null;
   }
 
-  #exchanged(connected: Pick<Connected, "channel">): Promise<string> {
-    this.#exchange ??= this.#ask(connected).finally(() => {
-      this.#exchange = null;
-    });
-    return this.#exchange;
+  #exchanged(channel: Channel, timeoutMs: number): Promise<string> {
+    const exchange =
+      this.#exchanges.get(channel) ?? this.#ask(channel, timeoutMs).finally(() => this.#exchanges.delete(channel));
+    this.#exchanges.set(channel, exchange);
+    return exchange;
   }
 
-  async #ask({ channel }: Pick<Connected, "channel">): Promise<string> {
+  async #ask(channel: Channel, timeoutMs: number): Promise<string> {
     const user = this.#user as UserCredentials;
     try {
-      const { token } = await channel.call(authenticate, user, { timeoutMs: EXCHANGE_MS });
+      const { token } = await channel.call(authenticate, user, { timeoutMs });
       this.#token = token;
     } catch (error) {
       if (!(error instanceof CallFailure)) throw error;
@@ -88,8 +94,8 @@ export class Credentials {
   }
 }
 
-/** An exchange serves all calls that wait for it, so it has a time of its own, ms. */
-const EXCHANGE_MS = 5_000;
+/** A login serves all calls that wait for it, so a store gives it this long even if the call that starts it has less. */
+export const MIN_LOGIN_MS = 5_000;
 
 /** Beside its own text for a wrong password, etcd sends raw ones as of unknown status: `auth: ...`. */
 function isRefusal(failure: CallFailure): boolean {

@@ -16,7 +16,7 @@ import { CallFailure } from "../channel.ts";
 import { historyLost } from "../cluster-change.ts";
 import { storeErrors } from "../errors.ts";
 import type { WatchCall, WatchRequest } from "../store.ts";
-import type { Credentials } from "./credentials.ts";
+import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
 import type { Limit, Limits } from "./limit.ts";
 import type { Connected } from "./member.ts";
@@ -175,7 +175,7 @@ export class Watches {
     this.#needsPause = false;
     try {
       const connected = await members.reach(limit);
-      const token = await credentials.tokenFor(connected, limit);
+      const token = await credentials.tokenFor(connected, limit, Math.max(MIN_LOGIN_MS, limits.timeoutMs));
       // The connection was lost while the token was on its way.
       if (connected.member.connected !== connected) return null;
       const stream = new WatchStream(connected, token, {
