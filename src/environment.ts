@@ -131,6 +131,8 @@ export interface Address {
   readonly path?: string;
   /** Whether the address comes from an `https://` or `unixs://` URL. */
   readonly tls?: boolean;
+  /** A listener on 0.0.0.0 then accepts no IPv6 connections. */
+  readonly ipv4Only?: boolean;
 }
 
 export interface Listener {

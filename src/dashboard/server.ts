@@ -1,8 +1,8 @@
 /** Serves the dashboard on its own port, for the CLI. */
-import { once } from "node:events";
 import { createServer } from "node:http";
 import { type AddressInfo, isIPv6 } from "node:net";
 import type { Address } from "../environment.ts";
+import { bind } from "../shared/node/bind.ts";
 import { createDashboard, type DashboardOptions } from "./handler.ts";
 
 export interface DashboardServer {
@@ -14,9 +14,9 @@ export interface DashboardServer {
 export async function serveDashboard(listen: Address, options: DashboardOptions): Promise<DashboardServer> {
   const dashboard = createDashboard(options);
   const server = createServer({ requestTimeout: 60_000 }, dashboard);
-  await once(server.listen(listen.port, listen.host), "listening");
+  await bind(server, listen);
   const { address, port } = server.address() as AddressInfo;
-  const host = { "0.0.0.0": "127.0.0.1", "::": "::1" }[address] ?? address;
+  const host = listen.host === "0.0.0.0" ? "127.0.0.1" : ({ "0.0.0.0": "127.0.0.1", "::": "::1" }[address] ?? address);
   return {
     url: `http://${isIPv6(host) ? `[${host}]` : host}:${port}/`,
     isLoopback: address === "::1" || address.startsWith("127."),

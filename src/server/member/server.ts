@@ -9,6 +9,7 @@
  */
 import type { Address, Environment } from "../../environment.ts";
 import type { Encryption } from "../../shared/node/encryption.ts";
+import { amongListeners } from "../../shared/wire/urls.ts";
 import type { Replica } from "../replica/face.ts";
 import { connectionsFor, descriptorLimit, turnedAway } from "./connection-limit.ts";
 import { type FrontDoor, type Method, openFrontDoor } from "./front-door.ts";
@@ -115,8 +116,8 @@ export async function startServer(start: StartOptions): Promise<RunningServer> {
   const closePorts = async (): Promise<void> => {
     await Promise.all(ports.map((port) => port.close()));
   };
-  const portCount = listenOn.length + httpListenOn.length + metricsListenOn.length;
-  const maxConnections = options.maxConnections ?? connectionsFor(portCount, descriptorLimit());
+  const planned = [...listenOn, ...httpListenOn, ...metricsListenOn].map(({ address }) => address);
+  const maxConnections = options.maxConnections ?? connectionsFor(planned.length, descriptorLimit());
   const full = turnedAway(environment, maxConnections);
   const reusePort = options.member?.socketReusePort ?? false;
   const serve = async (
@@ -127,7 +128,7 @@ export async function startServer(start: StartOptions): Promise<RunningServer> {
     const first = ports.length;
     for (const { address, ...security } of plans) {
       ports.push(
-        await listen(address, {
+        await listen(amongListeners(address, planned), {
           ...security,
           http2: (socket) => http2.accept(socket),
           http1: (socket) => (http1 === null ? socket.destroy() : http1.accept(socket)),

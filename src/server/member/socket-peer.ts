@@ -1,10 +1,11 @@
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { CallPeer } from "../../shared/grpc/call.ts";
+import { remoteIpOf } from "../../shared/node/bind.ts";
 
 /** Identifies the client of an accepted socket. Call it once per connection: it parses the certificate. */
 export function peerOf(socket: Socket | TLSSocket): CallPeer {
-  const address = `${socket.remoteAddress ?? "unknown"}:${socket.remotePort ?? 0}`;
+  const address = `${remoteIpOf(socket) ?? "unknown"}:${socket.remotePort ?? 0}`;
   const isEncrypted = "encrypted" in socket;
   if (!(isEncrypted && socket.authorized)) return { address, commonName: null, isEncrypted };
   // The certificate is null on a closed socket, and empty in a resumed session that had none.

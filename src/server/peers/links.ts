@@ -13,7 +13,7 @@
  */
 import type { Address, Connection, Environment, Listener, MemberId, Scheduled } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { addressText } from "../../shared/wire/urls.ts";
+import { addressText, amongListeners } from "../../shared/wire/urls.ts";
 import { type Checksum, crc32 } from "./checksum.ts";
 import type { LinkTraffic, TransportContext } from "./context.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
@@ -115,7 +115,7 @@ class Links implements PeerTransport {
   }
 
   async listen(addresses: readonly Address[]): Promise<void> {
-    for (const address of addresses) {
+    for (const address of addresses.map((one) => amongListeners(one, addresses))) {
       try {
         this.#listeners.push(await this.#context.network.listen(address, (connection) => this.#accept(connection)));
       } catch (cause) {

@@ -1,21 +1,43 @@
 /** Binds a server to a TCP port or a Unix socket. */
 import { once } from "node:events";
 import { lstat, rm } from "node:fs/promises";
-import { connect, type Server } from "node:net";
+import { connect, type ListenOptions, type Server, type Socket } from "node:net";
 import type { Address } from "../../environment.ts";
 
 const MAX_PATH_BYTES = process.platform === "linux" ? 107 : 103;
 
-/** Returns the bound address. Replaces a socket file on which no process listens. */
-export async function bind(server: Server, { host, port, path }: Address, reusePort = false): Promise<Address> {
-  if (path !== undefined) await removeStaleSocket(checkedSocketPath(path));
-  server.listen(path === undefined ? { host, port, reusePort } : { path: checkedSocketPath(path) });
-  await once(server, "listening");
+/** IPv6 is unavailable, or another listener has the port on an IPv6 address. */
+const NO_DUAL_STACK: ReadonlySet<unknown> = new Set(["EAFNOSUPPORT", "EPROTONOSUPPORT", "EADDRNOTAVAIL", "EADDRINUSE"]);
+
+/**
+ * Returns the bound address. Replaces a socket file on which no process listens. As in Go, both 0.0.0.0 and :: accept
+ * IPv4 and IPv6 connections, or only IPv4 on a machine without IPv6.
+ */
+export async function bind(
+  server: Server,
+  { host, port, path, ipv4Only }: Address,
+  reusePort = false,
+): Promise<Address> {
+  const listen = (options: ListenOptions): Promise<unknown> => once(server.listen(options), "listening");
+  if (path !== undefined) {
+    await removeStaleSocket(checkedSocketPath(path));
+    await listen({ path: checkedSocketPath(path) });
+  } else if (host === "::" || (host === "0.0.0.0" && ipv4Only !== true)) {
+    await listen({ host: "::", port, reusePort }).catch((error: NodeJS.ErrnoException) => {
+      if (!NO_DUAL_STACK.has(error.code) || (host === "::" && error.code === "EADDRINUSE")) throw error;
+      return listen({ host: "0.0.0.0", port, reusePort });
+    });
+  } else await listen({ host, port, reusePort });
   // From now on, an error concerns one connection that could not be accepted (too many open files).
   server.on("error", () => undefined);
   if (path !== undefined) return { host, port, path };
   const bound = server.address();
   return { host, port: bound !== null && typeof bound === "object" ? bound.port : port };
+}
+
+/** The remote IP address. A dual-stack listener reports an IPv4 client as `::ffff:a.b.c.d`. */
+export function remoteIpOf({ remoteAddress }: Socket): string | undefined {
+  return remoteAddress?.replace(/^::ffff:(?=\d+\.)/, "");
 }
 
 /** Node would take a numeric path for a port, and some versions truncate a long one. */

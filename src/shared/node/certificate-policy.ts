@@ -3,6 +3,7 @@ import type { X509Certificate } from "node:crypto";
 import dns from "node:dns";
 import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { remoteIpOf } from "./bind.ts";
 import { addressesOf } from "./host-addresses.ts";
 import type { RevocationList } from "./revocation-list.ts";
 
@@ -52,7 +53,7 @@ export async function policyProblem(
   if (revocation !== null) return revocation;
   const isUnixSocket = socket.localAddress === undefined;
   if (!isIncoming || isUnixSocket || checksSource?.(certificate) !== true) return null;
-  const source = socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)|%.*$/g, "");
+  const source = remoteIpOf(socket)?.replace(/%.*$/, "");
   return source === undefined ? "the connection was reset" : await sourceProblem(certificate, source);
 }
 

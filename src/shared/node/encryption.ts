@@ -21,7 +21,7 @@ import {
 import type { Address, Logger } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { socketHostName } from "../wire/urls.ts";
-import { checkedSocketPath } from "./bind.ts";
+import { checkedSocketPath, remoteIpOf } from "./bind.ts";
 import { type CertificatePolicy, policyProblem, presentedBy } from "./certificate-policy.ts";
 import { nodeClock } from "./clock.ts";
 import { onceAMinute } from "./once-a-minute.ts";
@@ -243,8 +243,9 @@ function throttledWarning(logger: Logger): (message: string) => void {
   };
 }
 
-function sourceOf({ remoteAddress }: Socket): string {
-  return remoteAddress === undefined ? "" : ` (${remoteAddress})`;
+function sourceOf(socket: Socket): string {
+  const ip = remoteIpOf(socket);
+  return ip === undefined ? "" : ` (${ip})`;
 }
 
 function pathsOf({ certFile, keyFile, trustedCaFile, clientCertFile, clientKeyFile }: CertificateFiles): string[] {

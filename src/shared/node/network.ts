@@ -2,7 +2,7 @@
 import net from "node:net";
 import type { Address, Connection, Listener, Network } from "../../environment.ts";
 import { addressText } from "../wire/urls.ts";
-import { bind, checkedSocketPath } from "./bind.ts";
+import { bind, checkedSocketPath, remoteIpOf } from "./bind.ts";
 import { type Encryption, reasonOf } from "./encryption.ts";
 import { rotatedLookup } from "./host-addresses.ts";
 import { readSocket } from "./socket-reader.ts";
@@ -103,7 +103,7 @@ class TcpConnection implements Connection {
   constructor(socket: net.Socket) {
     this.#socket = socket;
     this.#isEncrypted = "encrypted" in socket;
-    this.remote = `${socket.remoteAddress ?? "unknown"}:${socket.remotePort ?? 0}`;
+    this.remote = `${remoteIpOf(socket) ?? "unknown"}:${socket.remotePort ?? 0}`;
     socket.on("error", (error) => {
       this.#error ??= error;
     });

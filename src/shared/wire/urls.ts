@@ -35,3 +35,9 @@ export function readAddress(url: string): Address | string {
 export function addressText({ host, port, path }: Address): string {
   return path ?? `${host}:${port}`;
 }
+
+/** Restricts a listener on 0.0.0.0 to IPv4 if another of the addresses has the same port, which it could otherwise not bind. */
+export function amongListeners(address: Address, all: readonly Address[]): Address {
+  const isShared = address.port !== 0 && all.some(({ host, port }) => port === address.port && host !== address.host);
+  return address.host === "0.0.0.0" && isShared ? { ...address, ipv4Only: true } : address;
+}

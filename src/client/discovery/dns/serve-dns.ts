@@ -6,6 +6,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from "node:n
 import type { Address } from "../../../environment.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { bind as bindTcp } from "../../../shared/node/bind.ts";
 import type { ServiceDiscovery, ServicesView } from "../registry/discovery.ts";
 import { isUsableAddress } from "../registry/instance.ts";
 import { type Channel, reply, serverFailure } from "./reply.ts";
@@ -103,23 +104,27 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
 
 /** Binds TCP and UDP to the same port, or neither. */
 async function bind(host: string, port: number): Promise<{ readonly tcp: Server; readonly udp: UdpSocket }> {
+  let ipv4Only = false;
   for (let attempt = 1; ; attempt++) {
     const tcp = createServer(turnAway);
-    const udp = createSocket(host.includes(":") ? "udp6" : "udp4");
+    let udp: UdpSocket | undefined;
     tcp.maxConnections = MOST_CONNECTIONS;
-    // A failed accept (too many open files) loses only that connection.
-    tcp.on("error", () => undefined);
     try {
-      await once(tcp.listen({ host, port }), "listening");
+      await bindTcp(tcp, { host, port, ipv4Only });
+      const bound = tcp.address() as AddressInfo;
+      const udpHost = host === "0.0.0.0" || host === "::" ? bound.address : host;
+      udp = createSocket(udpHost.includes(":") ? "udp6" : "udp4");
       const listening = once(udp, "listening");
-      udp.bind((tcp.address() as AddressInfo).port, host);
+      udp.bind(bound.port, udpHost);
       await listening;
       return { tcp, udp };
     } catch (error) {
       tcp.close();
-      udp.close();
-      if (port !== 0 || attempt === BIND_ATTEMPTS || (error as NodeJS.ErrnoException).code !== "EADDRINUSE")
-        throw error;
+      udp?.close();
+      if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
+      // Another server may have the UDP port on an IPv6 address only.
+      if (port !== 0 && host === "0.0.0.0" && !ipv4Only) ipv4Only = true;
+      else if (port !== 0 || attempt === BIND_ATTEMPTS) throw error;
     }
   }
 }
