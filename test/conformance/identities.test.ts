@@ -157,7 +157,8 @@ for (const target of ["quorate", "etcd-current"] as const) {
     test("a login returns a JWT with the auth revision", async () => {
       const response = await call("ann", auth.authenticate, { name: "root", password: "secret" });
       const { token } = JSON.parse(response) as { token: string };
-      const { exp, ...claims } = decodeJwt(token);
+      const { exp, login, ...claims } = decodeJwt(token);
+      assert.match(typeof login, differs(/undefined/, /string/));
       assert.deepEqual([typeof exp, claims], ["number", { username: "root", revision: REVISION }]);
       assert.match(await call("ann", kv.put, { key: btoa("b") }, token), OK);
       assert.match(await call("ann", kv.put, { key }, await sign("root", 0)), /user name is empty/);

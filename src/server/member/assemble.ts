@@ -232,6 +232,7 @@ async function build(
       surveyPeers: () => surveyPeers(running, environment),
       unconfirmedState,
       quotaBytes,
+      maxPendingBytes: tuning.maxPendingBytes,
       electionTimeoutMs: options.electionMs ?? 1_000,
       ...(options.maxRequestBytes === undefined ? {} : { maxRequestBytes: options.maxRequestBytes }),
       ...(options.maxTxnOps === undefined ? {} : { maxTxnOps: options.maxTxnOps }),

@@ -6,6 +6,7 @@
  *   has been none for three election timeouts: the client should look for a member that is not cut off.
  * - Where users are known, some calls are only for some of them.
  * - A call with a new JWT waits until it is verified.
+ * - A call that an outdated user or role could let through waits until this member has caught up.
  * - With an audit log, each outcome is recorded. Services record the requests on bidirectional streams themselves.
  * - When the member stops, open streams end with `server stopped`, so that clients go elsewhere at once.
  */
@@ -16,6 +17,7 @@ import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import { decodeRangeRequest } from "../../shared/wire/kv-codec.ts";
 import type { Access } from "./access/access.ts";
 import type { Audit } from "./access/audit.ts";
+import type { CatchUp } from "./access/catch-up.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import type { Answer, BidiCall, Call, Method } from "./front-door.ts";
 import { GatedStream } from "./gated-stream.ts";
@@ -25,6 +27,7 @@ import type { MeterFactory } from "./metric-families/calls.ts";
 export interface GateOptions {
   readonly view: ClusterView;
   readonly access: Access;
+  readonly catchUp: CatchUp;
   readonly audit: Audit | undefined;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
@@ -67,8 +70,8 @@ export class Gate {
   guard(method: Method): Method {
     const { path, kind } = method;
     const meter = this.#options.meter(path, kind);
-    const { audit } = this.#options;
-    const { jwt } = this.#options.access;
+    const { access, audit, catchUp } = this.#options;
+    const { jwt } = access;
     if (method.kind === "unary") {
       const serve = (request: Uint8Array, call: Call, answer: Answer, refusal?: QuorateError): void => {
         const startedAt = meter.started(call);
@@ -86,7 +89,18 @@ export class Gate {
         try {
           if (refusal !== undefined) throw refusal;
           this.#check(path, request, call);
-          method.handle(request, call, finish);
+          if (!access.needsCatchUp(path, request, call)) return method.handle(request, call, finish);
+          const copy = new Uint8Array(request);
+          catchUp.wait(copy.length, (lag) => {
+            if (lag !== null) return refuse(finish, lag);
+            try {
+              if (call.cancelled) throw etcdErrors.requestCanceled();
+              access.check(path, copy, call);
+              method.handle(copy, call, finish);
+            } catch (error) {
+              refuse(finish, error);
+            }
+          });
         } catch (error) {
           refuse(finish, error);
         }

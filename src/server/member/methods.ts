@@ -8,6 +8,7 @@ import { DEFAULT_MAX_TXN_OPS } from "../state-machine/check.ts";
 import { Access } from "./access/access.ts";
 import { Audit } from "./access/audit.ts";
 import { AuditFile } from "./access/audit-file.ts";
+import { CatchUp } from "./access/catch-up.ts";
 import { ClusterView } from "./cluster-view.ts";
 import type { Method } from "./front-door.ts";
 import { Gate } from "./gate.ts";
@@ -41,6 +42,8 @@ export interface MethodOptions extends SnapshotOptions {
   readonly maxTxnOps?: number;
   /** Bytes of live data; 2 GiB unless given, 0 for any. */
   readonly quotaBytes?: number;
+  /** Bytes of the calls that wait for this member to catch up; 128 MiB unless given. */
+  readonly maxPendingBytes?: number;
   /** What the engine uses; 1000 unless given. */
   readonly electionTimeoutMs?: number;
   /** How often idle watchers that ask for it are told of progress; 10 minutes unless given, at least 100 ms. */
@@ -89,6 +92,7 @@ export function createMethods(
   const gate: Gate = new Gate({
     view,
     access,
+    catchUp: new CatchUp(replica, options.maxPendingBytes),
     audit,
     clock,
     electionTimeoutMs,

@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { EntryKind } from "../consensus/engine.ts";
+import { Auth } from "../state-machine/auth/auth.ts";
 import { type AuthChange, AuthOperation as Op } from "../state-machine/auth/change.ts";
+import { ownCommand } from "../state-machine/command.ts";
+import { encodeBatch } from "./batch.ts";
+import { RecoveredAuth } from "./recovered-auth.ts";
 import { put, TestCluster } from "./testing/replica-cluster.ts";
 
 const enabling: readonly AuthChange[] = [
@@ -9,6 +14,16 @@ const enabling: readonly AuthChange[] = [
   { operation: Op.userGrantRole, user: "root", role: "root" },
   { operation: Op.enable, secret: "s" },
 ];
+
+test("the recovered auth revision continues from the snapshot's", () => {
+  const snapshot = new Auth();
+  for (const change of enabling) snapshot.apply(change);
+  for (const secret of ["y", "z"]) snapshot.apply({ operation: Op.userChangePassword, user: "root", secret });
+  const command = ownCommand({ type: "auth", change: { operation: Op.roleAdd, role: "more" } });
+  const data = encodeBatch({ proposer: 1n, boot: 1, sequence: 1 }, [command]);
+  const { auth } = new RecoveredAuth(snapshot, [{ epoch: 1, index: 9, kind: EntryKind.command, data }]);
+  assert.equal(auth?.revision, snapshot.revision + 1);
+});
 
 for (const snapshotEntries of [3, 10_000]) {
   test(`a member that starts cut off knows who may do what (a snapshot each ${snapshotEntries} entries)`, async () => {

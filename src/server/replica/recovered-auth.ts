@@ -1,6 +1,6 @@
 /** Who may do what as far as the disk of a member knows, before its state machine has caught up with it. */
 import { type Entry, EntryKind, type Position } from "../consensus/engine.ts";
-import type { AuthRegistry } from "../state-machine/auth/auth.ts";
+import type { Auth, AuthRegistry } from "../state-machine/auth/auth.ts";
 import { CommandKind, kindOf, ownCommand } from "../state-machine/command.ts";
 import { Keyspace } from "../state-machine/keyspace.ts";
 import { decodeBatch } from "./batch.ts";
@@ -18,6 +18,8 @@ export class RecoveredAuth {
   constructor(snapshot: AuthRegistry, entries: readonly Entry[]) {
     const users = new Keyspace();
     for (const change of snapshot.changes()) users.apply(ownCommand({ type: "auth", change }));
+    // The snapshot's changes are fewer than those that led to it. A lower revision would make old JWTs current again.
+    (users.auth as Auth).revision = snapshot.revision;
     for (const entry of entries) {
       if (entry.kind !== EntryKind.command) continue;
       for (const command of decodeBatch(entry.data).commands) {

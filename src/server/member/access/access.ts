@@ -12,17 +12,19 @@ import {
   AlarmRequestSchema,
 } from "../../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";
 import type { ByteString, LeaseId, TxnRequest } from "../../../shared/wire/kv.ts";
+import { decodeTxnRequest } from "../../../shared/wire/kv-codec.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import type { Replica } from "../../replica/face.ts";
 import { type AuthRegistry, isUserName } from "../../state-machine/auth/auth.ts";
 import { permit } from "../../state-machine/auth/permit.ts";
 import { type Author, CLUSTER, type Command, signed } from "../../state-machine/command.ts";
+import { isReadOnly } from "../../state-machine/keyspace.ts";
 import type { Call } from "../front-door.ts";
 import { decodeMessage } from "../messages.ts";
 import { JwtTokens } from "./jwt-tokens.ts";
 import { type AuthOptions, tokenSettings } from "./settings.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
-import { NO_TOKENS, type Tokens, tokenOf } from "./tokens.ts";
+import { type Claims, isRevoked, NO_TOKENS, type Tokens, tokenOf } from "./tokens.ts";
 
 /** "currentLogin" also refuses a JWT that predates the last change to users or roles. */
 type Requirement = "nothing" | "login" | "currentLogin";
@@ -47,6 +49,17 @@ const REQUIRED: ReadonlyMap<string, Requirement> = new Map([
   ...requiring("currentLogin", "v3lockpb.Lock", ["Lock", "Unlock"]),
   ...requiring("currentLogin", "v3electionpb.Election", ["Campaign", "Proclaim", "Leader", "Observe", "Resign"]),
 ]);
+/** Unary methods that linearize and then check their caller themselves, or that must work without a quorum. */
+const NO_CATCH_UP: ReadonlySet<string> = new Set([
+  "/etcdserverpb.KV/Range",
+  "/etcdserverpb.Cluster/MemberList",
+  ...["Status", "Hash", "HashKV", "Defragment"].map((name) => `/etcdserverpb.Maintenance/${name}`),
+]);
+/** Their log entries name no user, so nothing checks them at apply time. */
+const MEMBERSHIP_CHANGES: ReadonlySet<string> = new Set(
+  ["MemberAdd", "MemberRemove", "MemberPromote"].map((name) => `/etcdserverpb.Cluster/${name}`),
+);
+const TXN = "/etcdserverpb.KV/Txn";
 const ALARM = "/etcdserverpb.Maintenance/Alarm";
 const GATEWAY_IGNORES_NAME =
   "CommonName of client sending a request against gateway will be ignored and not used as expected; send a token";
@@ -87,6 +100,20 @@ export class Access {
     caller.requireRoot();
   }
 
+  /**
+   * Whether this member must catch up with the cluster, and `check` again, before it serves a unary call. A log entry
+   * names its user but not the token, so only this member can notice that the token has ended.
+   */
+  needsCatchUp(path: string, request: Uint8Array, call: Call): boolean {
+    const replica = this.#replica;
+    // A follower may not have heard that authentication was enabled.
+    if (!replica.auth.isEnabled) return MEMBERSHIP_CHANGES.has(path) && replica.status().engine.role !== "leader";
+    const required = REQUIRED.get(path);
+    if (required === "nothing" || NO_CATCH_UP.has(path)) return false;
+    if (tokenOf(call) === "") return required === undefined && call.isOwn !== true;
+    return path !== TXN || !isReadOnly(decodeTxnRequest(request));
+  }
+
   /** A token takes precedence over a certificate. @throws QuorateError if the token is invalid */
   callerOf(call: Call): Caller {
     const replica = this.#replica;
@@ -95,7 +122,7 @@ export class Access {
     if (token !== "") {
       const claims = this.tokens.claimsOf(replica.auth, token, call);
       if (claims === null) throw etcdErrors.invalidAuthToken();
-      return new Caller(replica, claims.user, claims.revision);
+      return new Caller(replica, claims.user, claims);
     }
     // The owner of the data directory has every permission, unless it logs in as a user.
     if (call.isOwn === true) return new Caller(replica, CLUSTER);
@@ -126,12 +153,14 @@ export class Caller {
   /** Null: nobody has logged in, or need have. */
   readonly author: Author;
   readonly #replica: Replica;
+  readonly #claims: Claims | undefined;
   readonly #tokenRevision: number | undefined;
 
-  constructor(replica: Replica, author: Author, tokenRevision?: number) {
+  constructor(replica: Replica, author: Author, claims?: Claims) {
     this.#replica = replica;
     this.author = author;
-    this.#tokenRevision = tokenRevision;
+    this.#claims = claims;
+    this.#tokenRevision = claims?.revision;
   }
 
   /** @throws QuorateError unless the caller has the root role */
@@ -179,9 +208,11 @@ export class Caller {
     this.do({ type: "txn", request });
   }
 
-  /** @throws QuorateError unless it may do this now */
+  /** @throws QuorateError unless it may do this now. A token that has merely expired since the call began still counts. */
   do(command: Command): void {
     const { auth, keyspace } = this.#replica;
+    if (auth.isEnabled && this.#claims !== undefined && isRevoked(auth, this.#claims))
+      throw etcdErrors.invalidAuthToken();
     permit(auth, keyspace.leases, this.author, command);
   }
 }

@@ -1,5 +1,6 @@
 /**
- * JSON Web Tokens with etcd's claims: `username`, `revision` and `exp`.
+ * JSON Web Tokens with etcd's claims: `username`, `revision` and `exp`. A further claim, `login`, ties a token to the
+ * user's password hash and the cluster's secret, so that it ends with them as a simple token does.
  *
  * Verification is asynchronous and the services are not. The interceptor therefore holds a call until its token is verified,
  * and later calls with that token hit the cache. Calls with the same token keep their order.
@@ -11,7 +12,7 @@ import { type AuthRegistry, isUserName } from "../../state-machine/auth/auth.ts"
 import type { Call } from "../front-door.ts";
 import { CryptoQueue, type Waiter } from "./crypto-queue.ts";
 import { RecentCache } from "./recent-cache.ts";
-import { type Claims, type Tokens, tokenOf } from "./tokens.ts";
+import { type Claims, isRevoked, type Login, loginOf, signatureOf, type Tokens, tokenOf } from "./tokens.ts";
 
 export interface JwtSettings {
   readonly algorithm: string;
@@ -24,8 +25,14 @@ export interface JwtSettings {
 interface Verified extends Claims {
   readonly token: string;
   readonly expiresAt: number;
+  /** The `login` claim. */
+  readonly proof: string | undefined;
+  /** Set once the proof has matched. */
+  login?: Login;
 }
 
+/** Other issuers may have a `login` claim of their own. */
+const PROOF_PREFIX = "quorate:";
 const CACHED_TOKENS = 5_000;
 const MAX_QUEUED = 1_000;
 
@@ -42,7 +49,9 @@ export class JwtTokens implements Tokens {
     this.#settings = settings;
   }
 
-  async issue({ revision }: AuthRegistry, user: string, call: Call): Promise<string> {
+  async issue(auth: AuthRegistry, user: string, call: Call): Promise<string> {
+    const { revision } = auth;
+    const proof = proofOf(auth, user);
     const { algorithm, signingKey, ttlMs } = this.#settings;
     if (signingKey === null) {
       throw new QuorateError("UNKNOWN", GrpcStatus.unknown, "auth: token signing attempted with verify-only key");
@@ -51,14 +60,14 @@ export class JwtTokens implements Tokens {
       const { SignJWT } = await import("jose/jwt/sign");
       // Rounded up, or a token with a short TTL could expire before its first use.
       const exp = Math.ceil((this.#clock.wallClock() + ttlMs) / 1_000);
-      const unsigned = new SignJWT({ exp, revision, username: user }).setProtectedHeader({
+      const unsigned = new SignJWT({ exp, login: proof, revision, username: user }).setProtectedHeader({
         alg: algorithm,
         typ: "JWT",
       });
-      return { token: await unsigned.sign(signingKey), user, revision, expiresAt: exp * 1_000 };
+      return { token: await unsigned.sign(signingKey), user, revision, proof, expiresAt: exp * 1_000 };
     };
     const issued = await new Promise<Verified | null>((resolve, reject) => {
-      this.#queue.submit(call, { id: `sign ${revision} ${user}`, user, run }, { resolve, reject });
+      this.#queue.submit(call, { id: `sign ${revision} ${proof} ${user}`, user, run }, { resolve, reject });
     });
     return (issued as Verified).token;
   }
@@ -87,9 +96,14 @@ export class JwtTokens implements Tokens {
     this.#queue.submit(call, task, { resolve, reject: waiter.reject });
   }
 
-  claimsOf(_auth: AuthRegistry, _token: string, call: Call): Claims | null {
+  claimsOf(auth: AuthRegistry, _token: string, call: Call): Claims | null {
     const claims = this.#byCall.get(call);
-    return claims !== undefined && this.#clock.wallClock() < claims.expiresAt ? claims : null;
+    if (claims === undefined || claims.expiresAt <= this.#clock.wallClock()) return null;
+    if (claims.proof !== undefined && claims.login === undefined) {
+      if (claims.proof !== proofOf(auth, claims.user)) return null;
+      claims.login = loginOf(auth, claims.user);
+    }
+    return isRevoked(auth, claims) ? null : claims;
   }
 
   async #decode(token: string): Promise<Verified | null> {
@@ -98,8 +112,14 @@ export class JwtTokens implements Tokens {
     const options = { algorithms: [algorithm], currentDate: new Date(this.#clock.wallClock()) };
     const result = await jwtVerify(token, verificationKey, options).catch(() => null);
     if (result === null) return null;
-    const { username, revision, exp = Number.POSITIVE_INFINITY } = result.payload;
+    const { username, revision, login, exp = Number.POSITIVE_INFINITY } = result.payload;
     if (!isUserName(username) || typeof revision !== "number") return null;
-    return { token, user: username, revision, expiresAt: exp * 1_000 };
+    const proof = typeof login === "string" && login.startsWith(PROOF_PREFIX) ? login : undefined;
+    return { token, user: username, revision, proof, expiresAt: exp * 1_000 };
   }
+}
+
+/** A simple token's signed text has no space, so the proof cannot serve as its signature. */
+function proofOf(auth: AuthRegistry, user: string): string {
+  return PROOF_PREFIX + signatureOf(auth, user, `jwt ${user}`);
 }

@@ -5,20 +5,17 @@
  *
  * A password change or re-enabling authentication therefore invalidates it.
  */
-import { createHmac, timingSafeEqual } from "node:crypto";
+import { timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../../environment.ts";
 import type { AuthRegistry } from "../../state-machine/auth/auth.ts";
 import { RecentCache } from "./recent-cache.ts";
-import type { Claims, Tokens } from "./tokens.ts";
+import { type Claims, isRevoked, loginOf, signatureOf, type Tokens } from "./tokens.ts";
 
 /** Long enough that clock skew between members does not matter. */
 const DEFAULT_LIFETIME_MS = 24 * 3_600_000;
 const CACHED_TOKENS = 10_000;
 
 interface Verified extends Claims {
-  /** What the signature was verified with. */
-  readonly secret: string;
-  readonly password: string;
   expiresAt: number;
 }
 
@@ -41,8 +38,7 @@ export class SimpleTokens implements Tokens {
 
   claimsOf(auth: AuthRegistry, token: string): Claims | null {
     const claims = this.#verified.get(token) ?? this.#verify(auth, token);
-    if (claims === null || claims.secret !== auth.secret || claims.password !== auth.passwordOf(claims.user))
-      return null;
+    if (claims === null || isRevoked(auth, claims)) return null;
     const now = this.#clock.wallClock();
     if (claims.expiresAt <= now) return null;
     if (this.#idleMs > 0) claims.expiresAt = now + this.#idleMs;
@@ -52,21 +48,15 @@ export class SimpleTokens implements Tokens {
   #verify(auth: AuthRegistry, token: string): Verified | null {
     const [name = "", expiry = ""] = token.split(".", 2);
     const user = Buffer.from(name, "base64url").toString();
-    const password = auth.passwordOf(user);
+    const login = loginOf(auth, user);
     // A user without a password cannot have logged in.
-    if (!password) return null;
+    if (!login.password) return null;
     const head = `${name}.${expiry}`;
     const expected = Buffer.from(`${head}.${signatureOf(auth, user, head)}`);
     const given = Buffer.from(token);
     if (given.length !== expected.length || !timingSafeEqual(given, expected)) return null;
-    const claims = { user, password, secret: auth.secret, expiresAt: Number.parseInt(expiry, 36) };
+    const claims = { user, login, expiresAt: Number.parseInt(expiry, 36) };
     this.#verified.set(token, claims);
     return claims;
   }
-}
-
-function signatureOf(auth: AuthRegistry, user: string, head: string): string {
-  return createHmac("sha256", auth.secret)
-    .update(`${head}.${auth.passwordOf(user)}`)
-    .digest("base64url");
 }

@@ -60,7 +60,9 @@ for (const [methods, pair, format] of [
           currentDate: new Date(0),
         });
         const exp = clock.wallClock() / 1_000 + 90;
-        assert.deepEqual(decodeJwt(token), { username: "ann", revision: replica.auth.revision, exp });
+        const { login, ...claims } = decodeJwt(token);
+        assert.match(String(login), /^quorate:/);
+        assert.deepEqual(claims, { username: "ann", revision: replica.auth.revision, exp });
         clock.advance(89_999);
         assert.equal(await putError(harness, `Bearer ${token}`), undefined);
         clock.advance(1);

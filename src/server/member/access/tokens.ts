@@ -1,4 +1,5 @@
 /** The interface of the token types that `--auth-token` selects. */
+import { createHmac } from "node:crypto";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { AuthRegistry } from "../../state-machine/auth/auth.ts";
 import type { Call } from "../front-door.ts";
@@ -7,6 +8,30 @@ export interface Claims {
   readonly user: string;
   /** The auth revision at which the token was issued. Absent if the token outlives changes to users and roles. */
   readonly revision?: number;
+  /** What the user logged in with. Absent in a JWT that was issued elsewhere. */
+  readonly login?: Login;
+}
+
+/** A login ends with a password change, the user's deletion, or a new secret. */
+export interface Login {
+  readonly secret: string;
+  /** Hashed. */
+  readonly password: string | null;
+}
+
+export function loginOf(auth: AuthRegistry, user: string): Login {
+  return { secret: auth.secret, password: auth.passwordOf(user) };
+}
+
+export function isRevoked(auth: AuthRegistry, { user, login }: Claims): boolean {
+  return login !== undefined && (login.secret !== auth.secret || login.password !== auth.passwordOf(user));
+}
+
+/** Signs the text together with the user's password hash, without revealing the hash. */
+export function signatureOf(auth: AuthRegistry, user: string, text: string): string {
+  return createHmac("sha256", auth.secret)
+    .update(`${text}.${auth.passwordOf(user)}`)
+    .digest("base64url");
 }
 
 export interface Tokens {

@@ -24,6 +24,8 @@ import type { Method } from "../front-door.ts";
 import { unaryMethod } from "../messages.ts";
 import { execute, linearize, type ServiceContext } from "../service-context.ts";
 
+const MEMBER_LIST = "/etcdserverpb.Cluster/MemberList";
+
 export function clusterMethods({ replica, view, access }: ServiceContext): Method[] {
   // etcd leaves the revision out: membership is not part of the keyspace's history.
   const header = (): ReturnType<typeof view.wireHeader> => view.wireHeader(0);
@@ -63,16 +65,13 @@ export function clusterMethods({ replica, view, access }: ServiceContext): Metho
         return { header: header(), members: replica.keyspace.members.list().map(wireMember) };
       },
     ),
-    unaryMethod(
-      "/etcdserverpb.Cluster/MemberList",
-      MemberListRequestSchema,
-      MemberListResponseSchema,
-      async ({ linearizable }) => {
-        if (linearizable) await linearize(replica);
-        // Whoever adds a second member is told of it here, before that one runs and the addition can be committed.
-        return { header: header(), members: replica.expectedMembers().map(wireMember) };
-      },
-    ),
+    unaryMethod(MEMBER_LIST, MemberListRequestSchema, MemberListResponseSchema, async ({ linearizable }, call) => {
+      if (linearizable) await linearize(replica);
+      // The first check may have used outdated users.
+      access.check(MEMBER_LIST, null, call);
+      // Whoever adds a second member is told of it here, before that one runs and the addition can be committed.
+      return { header: header(), members: replica.expectedMembers().map(wireMember) };
+    }),
     unaryMethod(
       "/etcdserverpb.Cluster/MemberPromote",
       MemberPromoteRequestSchema,

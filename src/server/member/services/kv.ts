@@ -81,12 +81,14 @@ export function kvMethods(context: ServiceContext, space: SpaceGuard): Method[] 
     const { keyspace } = replica;
     if (request.rangeEnd !== "") {
       return answeringInTurn(call, answer, () => {
+        caller.requireCurrentLogin();
         caller.read(request.key, request.rangeEnd);
         return encoderOf(call).range(view.header(keyspace.revision), timedRange(keyspace, request));
       });
     }
     let found: RangeResult;
     try {
+      caller.requireCurrentLogin();
       caller.read(request.key, "");
       found = timedRange(keyspace, request);
     } catch (error) {
@@ -145,6 +147,7 @@ export function kvMethods(context: ServiceContext, space: SpaceGuard): Method[] 
           read(readsAsItIs(request), answer, () => {
             const { keyspace } = replica;
             answeringInTurn(call, answer, () => {
+              caller.requireCurrentLogin();
               caller.transact(request);
               return encoderOf(call).txn(view.header(keyspace.revision), keyspace.readTxn(request));
             });

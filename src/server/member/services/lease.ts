@@ -128,24 +128,44 @@ function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiC
     if (clientDone && underWay === 0) call.end();
     else flow();
   };
+  const authorize = (id: LeaseId): void => {
+    const caller = access.callerOf(call);
+    caller.requireCurrentLoginForLease(id);
+    // Renewing a lease takes the same permissions as revoking it.
+    caller.do({ type: "leaseRevoke", id });
+  };
+  const deny = (id: LeaseId, error: unknown): void => {
+    audit?.record(call, subjectFields({ lease: id }), errorFor(error));
+    call.end(errorFor(error));
+  };
+  const renew = (id: LeaseId): Promise<number> => {
+    audit?.record(call, subjectFields({ lease: id }), null);
+    return replica.renewLease(id);
+  };
+  /** The leader does not know the caller, and this member's users and roles may be outdated. */
+  const catchUpAndRenew = async (id: LeaseId): Promise<number> => {
+    try {
+      await linearize(replica);
+      authorize(id);
+    } catch (error) {
+      deny(id, error);
+      throw error;
+    }
+    return await renew(id);
+  };
   call.onMessage((bytes) => {
     let id = 0n;
     try {
       id = decodeKeepAliveRequest(bytes);
-      const caller = access.callerOf(call);
-      caller.requireCurrentLoginForLease(id);
-      // Renewing a lease takes the same permissions as revoking it.
-      caller.do({ type: "leaseRevoke", id });
+      authorize(id);
     } catch (error) {
-      audit?.record(call, subjectFields({ lease: id }), errorFor(error));
-      call.end(errorFor(error));
-      return;
+      return deny(id, error);
     }
-    audit?.record(call, subjectFields({ lease: id }), null);
     underWay += 1;
     flow();
     // The header is from before the renewal: a renewal changes no revision.
-    last = respond(view.header(replica.keyspace.revision), id, replica.renewLease(id));
+    const header = view.header(replica.keyspace.revision);
+    last = respond(header, id, replica.auth.isEnabled ? catchUpAndRenew(id) : renew(id));
   });
   call.onDrain(flow);
   call.onEnd(() => {

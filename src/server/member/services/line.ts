@@ -94,7 +94,10 @@ export class Line {
       const place = { key: visit.key, revision: visit.revision, lease };
       if (wasHad(visit)) return place;
       try {
-        if (await this.#turn(visit, call)) return place;
+        if (!(await this.#turn(visit, call))) continue;
+        // The caller's login or permission may have been revoked while it waited.
+        this.#caller.read(this.#prefix, this.#end);
+        return place;
       } catch (error) {
         await this.#giveUp(visit);
         throw error;

@@ -57,6 +57,7 @@ function send({ replica, view, clock }: ServiceContext, request: RangeRequest, c
   };
   const goOn = (): void => call.inTurn(go);
   try {
+    caller.requireCurrentLogin();
     caller.read(request.key, request.rangeEnd);
     pieces = keyspace.pages(request, PIECE_BYTES);
   } catch (error) {

@@ -4,6 +4,8 @@
  * Rules that clients rely on: nothing for an id comes before its `created`; a request that cannot be granted is answered
  * by one message, created and canceled at once with id -1, never by an error of the stream; a cancel of an unknown id is
  * answered by silence; progress is told only when it is true for every watcher it is told for.
+ *
+ * A watcher is authorized again before each delivery, and canceled if its login was revoked or it lost its permission.
  */
 import type { Scheduled } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -16,6 +18,7 @@ import {
 } from "../../../shared/wire/gen/etcdserverpb/watch_pb.ts";
 import type { WatchEvent, WatchResponse } from "../../../shared/wire/kv.ts";
 import type { Watcher, WatchRequest, WatchSink } from "../../state-machine/watch.ts";
+import type { Caller } from "../access/access.ts";
 import { subjectFields } from "../access/audit-fields.ts";
 import type { BidiCall, Method } from "../front-door.ts";
 import { decodeMessage, errorFor } from "../messages.ts";
@@ -150,15 +153,16 @@ class WatchStream {
     };
     const batch = new WatchBatch(id, asked.fragment);
     let watcher: Watcher;
+    let caller: Caller;
     try {
-      const caller = access.callerOf(this.#call);
+      caller = access.callerOf(this.#call);
       caller.requireCurrentLogin();
       caller.read(request.key, request.rangeEnd);
     } catch (error) {
       return refuse(asGrpcSays(errorFor(error)), errorFor(error));
     }
     try {
-      watcher = replica.watches.watch(request, this.#sink(batch, asked.progressNotify));
+      watcher = replica.watches.watch(request, this.#sink(batch, asked.progressNotify, caller));
     } catch (error) {
       return refuse(errorFor(error).message);
     }
@@ -176,10 +180,19 @@ class WatchStream {
     return this.#nextId;
   }
 
-  #sink(batch: WatchBatch, notify: boolean): WatchSink {
+  #sink(batch: WatchBatch, notify: boolean, caller: Caller): WatchSink {
     const id = batch.watchId;
+    const { replica } = this.#context;
+    let authorizedAt = replica.auth.revision;
+    let wasEnabled = replica.auth.isEnabled;
     return {
       events: (watcher, events: readonly WatchEvent[], revision, fanOut) => {
+        const { auth } = replica;
+        if (auth.isEnabled && (auth.revision !== authorizedAt || !wasEnabled)) {
+          if (!this.#isStillAllowed(id, watcher.request, caller)) return true;
+          authorizedAt = auth.revision;
+          wasEnabled = true;
+        }
         const watching = notify ? this.#watching.get(id) : undefined;
         if (watching !== undefined) watching.heard = true;
         if (this.#batcher.add(batch, events, revision, fanOut)) return true;
@@ -196,15 +209,29 @@ class WatchStream {
     };
   }
 
-  #cancel(id: number): void {
+  /** Cancels the watcher if it is not. */
+  #isStillAllowed(id: number, request: WatchRequest, caller: Caller): boolean {
+    try {
+      // A stream from before authentication was enabled may have a certificate.
+      (caller.author === null ? this.#context.access.callerOf(this.#call) : caller).read(request.key, request.rangeEnd);
+      return true;
+    } catch (error) {
+      this.#context.audit?.record(this.#call, subjectFields(request), errorFor(error));
+      this.#cancel(id, asGrpcSays(errorFor(error)));
+      return false;
+    }
+  }
+
+  #cancel(id: number, cancelReason = ""): void {
     const watching = this.#watching.get(id);
     if (watching === undefined) return;
     watching.watcher.cancel();
     this.#watching.delete(id);
     this.#held.delete(watching.watcher);
     this.#batcher.flush(watching.batch);
-    this.#outbox.drop(id);
-    this.#outbox.say(this.#response(id, this.#context.replica.keyspace.revision, { canceled: true }));
+    // A client that did not ask for this resumes from the last progress it was told, so it needs the queued events.
+    if (cancelReason === "") this.#outbox.drop(id);
+    this.#outbox.say(this.#response(id, this.#context.replica.keyspace.revision, { canceled: true, cancelReason }));
     this.#endIfDone();
   }
 
