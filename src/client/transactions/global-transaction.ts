@@ -11,6 +11,7 @@ import type { Store } from "../connection/store.ts";
 import { Kv } from "../kv/kv.ts";
 import { hasCode, type Wait } from "../kv/wait.ts";
 import { partiallyCommitted, transactionOver } from "./errors.ts";
+import { handleOf } from "./handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "./isolation.ts";
 import { participantName, validParticipant } from "./names.ts";
 import type { Branch, Participant, TransactionName } from "./participant.ts";
@@ -138,34 +139,8 @@ export class RunningTransaction implements GlobalTransaction {
       (open) => this.#branches.set(name, open),
       () => undefined,
     );
-    const begun: Begun = { participant, branch, isolation, handle: handleOf(branch, name, this.#calls) };
+    const begun: Begun = { participant, branch, isolation, handle: handleOf(participant, branch, this.#calls) };
     this.#begun.set(name, begun);
     return begun;
   }
-}
-
-/** A branch's handle before there is one. */
-function handleOf(branch: Promise<Branch<object>>, name: string, calls: WorkCalls): object {
-  const methods = new Map<PropertyKey, (...given: unknown[]) => Promise<unknown>>();
-  return new Proxy(Object.freeze({}), {
-    get(_target, property) {
-      // A handle is no promise: to await it gives the handle.
-      if (property === "then" || typeof property === "symbol") return undefined;
-      const known = methods.get(property);
-      if (known !== undefined) return known;
-      const method = (...given: unknown[]): Promise<unknown> =>
-        calls.run(async () => {
-          const { handle } = await branch;
-          const found: unknown = Reflect.get(handle, property);
-          if (typeof found !== "function") {
-            throw invalidArgument(
-              `${property} is not a method of the handle of ${name}: see that participant's documentation`,
-            );
-          }
-          return await Reflect.apply(found, handle, given);
-        });
-      methods.set(property, method);
-      return method;
-    },
-  });
 }

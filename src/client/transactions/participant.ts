@@ -44,6 +44,11 @@ export interface Participant<Handle> {
   readonly name: string;
   /** Whether `begin` obeys `options.isolation`. If not, `tx.on` rejects that option. */
   readonly supportsIsolation?: boolean;
+  /**
+   * The names of the handle's methods. `tx.on` returns a handle before `begin` has resolved. Without this list, that handle
+   * appears to have every method until then, which misleads libraries that probe for optional ones.
+   */
+  readonly handleMethods?: readonly string[];
   /** Starts a branch of the transaction. @throws QuorateError if the participant is unreachable */
   begin(transaction: TransactionName, call: CallOptions, options?: DatabaseOptions): Promise<Branch<Handle>>;
   /**

@@ -155,6 +155,10 @@ class HttpParticipant implements Participant<HttpHandle> {
     });
   }
 
+  get handleMethods(): readonly string[] {
+    return ["call"];
+  }
+
   async begin(transaction: TransactionName, call: CallOptions): Promise<Branch<HttpHandle>> {
     await this.#tell(transaction, "begin", call);
     let calls = 0;

@@ -1,0 +1,81 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { it } from "node:test";
+import { inspect } from "node:util";
+import { mariadb } from "./databases/mariadb/mariadb.ts";
+import { postgres } from "./databases/postgres/postgres.ts";
+import { handleOf } from "./handle.ts";
+import { httpParticipant } from "./http/http-participant.ts";
+import type { Branch, Participant } from "./participant.ts";
+import { WorkCalls } from "./work-calls.ts";
+
+type Handle = Record<PropertyKey, ((...given: unknown[]) => Promise<unknown>) | undefined>;
+
+const PROBES = ["then", "catch", "promise", "toJSON", "release", "getConnection", Symbol.iterator, Symbol.asyncDispose];
+const CUSTOM = { name: "seats" } as Participant<object>;
+
+function pending(participant: Participant<object>): { handle: Handle; begin: (handle: object) => Promise<unknown> } {
+  const { promise, resolve } = Promise.withResolvers<Branch<object>>();
+  return {
+    handle: handleOf(participant, promise, new WorkCalls()) as Handle,
+    begin(handle) {
+      resolve({ handle } as Branch<object>);
+      return promise;
+    },
+  };
+}
+
+function assertLacksProbes(handle: Handle): void {
+  for (const key of PROBES) assert.deepEqual([handle[key], key in handle], [undefined, false], String(key));
+}
+
+// None of these connects before its first call.
+for (const [participant, method] of [
+  [postgres("postgres", "postgres://127.0.0.1/unused"), "query"],
+  [mariadb("mariadb", "mysql://127.0.0.1/unused"), "query"],
+  [httpParticipant("http", "http://127.0.0.1/unused", { secret: "s".repeat(32) }), "call"],
+] as const) {
+  it(`${participant.name}: the handle has only ${method}, even before the branch has begun`, async () => {
+    const { handle, begin } = pending(participant);
+    assertLacksProbes(handle);
+    assert.deepEqual([Object.keys(handle), method in handle], [[method], true]);
+    assert.match(inspect(handle), new RegExp(`TransactionHandle { ${method}: `));
+    const result = handle[method]?.(1);
+    await begin({ [method]: (value: number) => value + 1 });
+    assert.equal(await result, 2);
+    assertLacksProbes(handle);
+  });
+}
+
+it("a handle without declared methods takes any call until its branch has begun, then only real ones", async () => {
+  class Seats {
+    readonly count = 3;
+    take(): number {
+      return this.count;
+    }
+  }
+  const { handle, begin } = pending(CUSTOM);
+  const early = handle["take"];
+  const result = early?.();
+  await begin(new Seats());
+  assert.equal(await result, 3);
+  assertLacksProbes(handle);
+  assert.deepEqual([handle["take"], "take" in handle, handle["count"]], [early, true, undefined]);
+});
+
+it("can be awaited, printed and serialized, and does not pass for an options object", async () => {
+  const { handle } = pending(CUSTOM);
+  assert.equal(await Promise.resolve(handle), handle);
+  assert.deepEqual([JSON.stringify(handle), Reflect.apply(String, null, [handle])], ["{}", "[object Object]"]);
+  assert.notEqual(handle.constructor.name, "Object");
+});
+
+it("an early call of a missing method rejects and warns, but is no unhandled rejection if it is discarded", async () => {
+  const { handle, begin } = pending(CUSTOM);
+  const warned = once(process, "warning");
+  void handle["promise"]?.();
+  const awaited = handle["promise"]?.();
+  await begin({});
+  await assert.rejects(async () => await awaited, { code: "INVALID_ARGUMENT", message: /promise is not a method/ });
+  assert.match((await warned)[0].message, /promise is not a method of the handle of seats.*handleMethods/);
+});
