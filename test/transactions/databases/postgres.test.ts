@@ -158,6 +158,28 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     });
   }
 
+  for (const tracking of ["on", "off"]) {
+    test(`a cancelled PREPARE is terminated on a direct connection, with track_activities ${tracking}`, async (t) => {
+      const holder = await pool.connect();
+      const own = server.pool({ options: `-c track_activities=${tracking}` });
+      t.after(() => holder.release(true));
+      t.after(() => own.end());
+      await holder.query("begin; insert into u values (2)");
+      const branch = await postgres("db", own).begin("cancelled", { timeoutMs: 600_000 });
+      await branch.handle.query("insert into u values (2)");
+      const cancel = new AbortController();
+      const preparing = branch.prepare({ timeoutMs: 600_000, signal: cancel.signal });
+      const untilWaiting = (rows: number): Promise<void> =>
+        eventually(`${rows} waiting`, async () => assert.equal(await count("pg_locks where not granted"), rows), {
+          withinMs: 30_000,
+        });
+      await untilWaiting(1);
+      cancel.abort();
+      await assert.rejects(preparing, { code: "ABORTED" });
+      await untilWaiting(0);
+    });
+  }
+
   test("the timeout ends a wait for a pooled connection", async () => {
     const small = server.pool({ max: 1 });
     const taken = await small.connect();

@@ -51,6 +51,7 @@ export interface RecordDialect {
 /**
  * Runs `use` on a session. Branches may hold every connection of the `shared` pool while they wait for a record, so
  * records have a `reserved` pool.
+ * @param transaction given if the call concerns only this transaction, whose own session may then run it
  * @throws QuorateError with the driver's error as its `cause`
  */
 export type WithSession = <T>(
@@ -58,6 +59,7 @@ export type WithSession = <T>(
   what: string,
   call: CallOptions,
   use: (session: RecordSession) => Promise<T>,
+  transaction?: TransactionName,
 ) => Promise<T>;
 
 export class SqlRecords implements TransactionRecords {
@@ -66,14 +68,22 @@ export class SqlRecords implements TransactionRecords {
   readonly #participant: string;
   readonly #dialect: RecordDialect;
   readonly #withSession: WithSession;
+  readonly #hasOwnSession: (transaction: TransactionName) => boolean;
   readonly #batches = new RecordBatches(nodeClock, 1, (batch, call) => this.#replaceAll(batch, call));
   #isVerified = false;
 
-  constructor(participant: string, dialect: RecordDialect, withSession: WithSession) {
+  /** @param hasOwnSession whether a transaction's record is written on its branch's session, and so in no batch */
+  constructor(
+    participant: string,
+    dialect: RecordDialect,
+    withSession: WithSession,
+    hasOwnSession: (transaction: TransactionName) => boolean = () => false,
+  ) {
     this.#what = `${participant} cannot store three-phase commit records`;
     this.#participant = dialect.literal(participant);
     this.#dialect = dialect;
     this.#withSession = withSession;
+    this.#hasOwnSession = hasOwnSession;
   }
 
   async ready(call: CallOptions): Promise<void> {
@@ -109,7 +119,9 @@ export class SqlRecords implements TransactionRecords {
     call: CallOptions,
   ): Promise<boolean> {
     checkTransactionName(transaction);
-    return await this.#batches.replace({ transaction, expected, next }, call);
+    const replacement = { transaction, expected, next };
+    if (!this.#hasOwnSession(transaction)) return await this.#batches.replace(replacement, call);
+    return (await this.#replaceAll([replacement], call, transaction))[0] === true;
   }
 
   async delete(transactions: readonly TransactionName[], call: CallOptions): Promise<void> {
@@ -135,7 +147,11 @@ export class SqlRecords implements TransactionRecords {
     return new Map(rows.map(({ name, record }) => [String(name), String(record)]));
   }
 
-  async #replaceAll(batch: readonly Replacement[], call: CallOptions): Promise<readonly boolean[]> {
+  async #replaceAll(
+    batch: readonly Replacement[],
+    call: CallOptions,
+    only?: TransactionName,
+  ): Promise<readonly boolean[]> {
     const dialect = this.#dialect;
     // Every process locks rows in the same order.
     const sorted = batch.toSorted((a, b) => (a.transaction < b.transaction ? -1 : 1));
@@ -145,18 +161,19 @@ export class SqlRecords implements TransactionRecords {
         : `UPDATE ${dialect.table} SET record = ${dialect.literal(next)} ` +
           `WHERE ${this.#keys([transaction])} AND record = ${dialect.literal(expected)}`,
     );
-    const counts = await this.#write(statements, call);
+    const counts = await this.#write(statements, call, only);
     return batch.map((replacement) => counts[sorted.indexOf(replacement)] === 1);
   }
 
-  async #write(statements: readonly string[], call: CallOptions): Promise<readonly number[]> {
+  async #write(statements: readonly string[], call: CallOptions, only?: TransactionName): Promise<readonly number[]> {
     using wait = new Wait(nodeClock, call);
+    const write = async (session: RecordSession): Promise<readonly number[]> => {
+      if (!this.#isVerified) await this.#verify(session);
+      return await session.write(statements);
+    };
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#withSession("reserved", `write to ${this.#dialect.table}`, wait.call(), async (session) => {
-          if (!this.#isVerified) await this.#verify(session);
-          return await session.write(statements);
-        });
+        return await this.#withSession("reserved", `write to ${this.#dialect.table}`, wait.call(), write, only);
       } catch (error) {
         if (attempt < DEADLOCK_ATTEMPTS && this.#dialect.isDeadlock(causeOf(error))) continue;
         // The table may have been dropped, or the server replaced.

@@ -16,9 +16,10 @@ import type { Branch, PreparedVote, TransactionName } from "../../participant.ts
 import { awaitCleanup } from "../cleanup.ts";
 import { branchOver, conflict, outcomeUnknown, refused, settings, tooLong, unavailable } from "../errors.ts";
 import { checkQuery } from "../options.ts";
+import type { BackendProcess } from "./backend.ts";
 import { isConflict, leavesOutcomeOpen, type PostgresResult, SqlState, sqlState } from "./driver.ts";
 import type { PostgresSession } from "./session.ts";
-import { ACTIVITY, type Activity, globalId, isControl, mentions, withLockTimeout } from "./statements.ts";
+import { ACTIVITY, type Activity, globalId, isControl, mentions, PIN, withLockTimeout } from "./statements.ts";
 
 /** Runs PostgreSQL statements in a distributed transaction. Returned by `tx.on(database)`. */
 export interface PostgresHandle {
@@ -36,16 +37,6 @@ export interface PostgresHandle {
   ): Promise<PostgresResult<Row>>;
 }
 
-/** The server's process behind a session. */
-export interface BackendProcess {
-  readonly pid: number;
-  /** It was there at this time, by the server's clock. */
-  readonly knownAt: string;
-  /** The session's own `lock_timeout`; infinite if it has none. */
-  readonly lockTimeoutMs: number;
-  readonly hasForeignTables: boolean;
-}
-
 /** What a branch asks of the participant that it is of. */
 export interface PostgresPlace {
   readonly name: string;
@@ -53,9 +44,9 @@ export interface PostgresPlace {
   commit(transaction: TransactionName, call: CallOptions): Promise<void>;
   /** Keeps the session for the outcome. */
   hold(transaction: TransactionName, session: PostgresSession): void;
-  /** Ends a process of the server. Never rejects. */
+  /** Terminates the process if it still runs the branch. Never rejects. */
   terminate(backend: BackendProcess): Promise<void>;
-  /** Waits until a process of the server has ended, and says whether it had prepared the branch. */
+  /** Waits until the process no longer runs the branch, and says whether it has prepared it. */
   afterLoss(backend: BackendProcess, transaction: TransactionName, limit: Limit): Promise<"prepared" | "unknown">;
 }
 
@@ -77,6 +68,8 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   #statements = 0;
   #hasWritten = false;
   #hasNotified = false;
+  /** Whether a statement that ends the transaction has been sent. */
+  #isEnding = false;
 
   constructor(
     place: PostgresPlace,
@@ -110,11 +103,15 @@ export class PostgresBranch implements Branch<PostgresHandle> {
         return null;
       }
       const statement = `PREPARE TRANSACTION '${globalId(this.#transaction, this.#place.name)}'`;
-      if ((await this.#lastStatement(statement, limit)) === "lost") {
+      // A pooler would take the server connection back now. Clients that wait for the branch's locks could then fill its
+      // pool, and the commit would never run.
+      const pins = this.#backend.needsPin;
+      if ((await this.#lastStatement(pins ? [statement, ...PIN].join("; ") : statement, limit)) === "lost") {
         const became = await this.#place.afterLoss(this.#backend, this.#transaction, limit);
         if (became === "prepared") return activity;
         throw unavailable(limit.what, new Error("the connection was lost, and nothing is prepared"));
       }
+      if (pins) this.#session.markPinned();
       this.#place.hold(this.#transaction, this.#session);
       return activity;
     });
@@ -147,6 +144,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     if (this.#line.count > 0) return await this.#sever();
     try {
       const limit = this.#place.limit(this.#what("rollback"), call);
+      this.#isEnding = true;
       await limit.race(this.#session.query("ROLLBACK")).finally(() => limit.release());
       this.#session.giveBack();
     } catch {
@@ -231,6 +229,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   /** @throws QuorateError that it is refused, and the session is clean and given back; or why the call is over */
   async #lastStatement(text: string, limit: Limit): Promise<"done" | "lost"> {
     const session = this.#session;
+    this.#isEnding = true;
     try {
       // In a failed transaction the SET is refused. A bare PREPARE or COMMIT would roll back without an error.
       await limit.race(session.query(withLockTimeout(text, Math.min(limit.leftMs, this.#backend.lockTimeoutMs))));
@@ -272,7 +271,9 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   #sever(): Promise<void> {
     this.#isOver = true;
     this.#session.destroy();
-    this.#severed ??= this.#place.terminate(this.#backend);
+    // Once the transaction can end, a pooler can lend the process to another client. The server's timeouts still apply.
+    const isOurs = this.#backend.isDedicated || !this.#isEnding;
+    this.#severed ??= isOurs ? this.#place.terminate(this.#backend) : Promise.resolve();
     return this.#severed;
   }
 

@@ -46,6 +46,8 @@ export const SqlState = {
   inFailedTransaction: "25P02",
   deadlock: "40P01",
   queryCanceled: "57014",
+  activeTransaction: "25001",
+  protocolViolation: "08P01",
 } as const;
 
 /** Serialization failure, deadlock, and lock timeout. */

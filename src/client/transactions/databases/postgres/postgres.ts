@@ -12,6 +12,7 @@ import { loadPeer } from "../../../../shared/node/peer.ts";
 import { type Limit, Limits } from "../../../connection/remote/limit.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
+import { isThreePhase } from "../../names.ts";
 import type { Branch, BranchStatus, Participant, TransactionName, TransactionRecords } from "../../participant.ts";
 import {
   checkParticipantName,
@@ -25,8 +26,11 @@ import {
 import { HeldSessions } from "../held-sessions.ts";
 import { checkPoolOptions, type PoolOptionNames, wholeNumber } from "../options.ts";
 import { RECORD_CONNECTIONS, type RecordSession, SqlRecords } from "../sql-records.ts";
-import { type BackendProcess, PostgresBranch, type PostgresHandle, type PostgresPlace } from "./branch.ts";
+import { type BackendProcess, IS_RUNNING, identityOf, TERMINATE } from "./backend.ts";
+import { PostgresBranch, type PostgresHandle, type PostgresPlace } from "./branch.ts";
 import { type PostgresPool, SqlState, sqlState } from "./driver.ts";
+import { PinnedRecords } from "./pinned-records.ts";
+import { poolerRefusal, warnOfFullPool } from "./pooler.ts";
 import { POSTGRES_RECORDS, recordSession } from "./records.ts";
 import { type DriverPool, reservedPool } from "./reserved-pool.ts";
 import { PostgresSession } from "./session.ts";
@@ -143,14 +147,25 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
   readonly #source: PostgresPool | PostgresOptions;
   readonly #limits = new Limits(nodeClock);
   readonly #held = new HeldSessions<PostgresSession>(nodeClock, (session) => session.giveBack());
+  readonly #pinned = new PinnedRecords(this.#held);
   #ownPool: Promise<OwnPool> | null = null;
   #reservedPool: DriverPool | null = null;
+  #isBehindPooler = false;
 
   constructor(name: string, source: PostgresPool | PostgresOptions, isolation: IsolationLevel | undefined) {
     this.name = name;
     this.#isolation = isolation;
     this.#source = source;
-    this.records = new SqlRecords(name, POSTGRES_RECORDS, (...request) => this.#withRecordSession(...request));
+    this.records = new SqlRecords(
+      name,
+      POSTGRES_RECORDS,
+      (...request) => this.#withRecordSession(...request),
+      (transaction) => this.#pinned.has(transaction),
+    );
+  }
+
+  get handleMethods(): readonly string[] {
+    return ["query"];
   }
 
   async begin(
@@ -163,6 +178,8 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     const limit = this.limit(`${this.name}: begin ${transaction}`, call);
     try {
       const { session, backend } = await this.#begun(isolation, limit);
+      this.#isBehindPooler = backend.needsPin;
+      if (backend.needsPin && isThreePhase(transaction)) this.#pinned.add(transaction, session);
       return new PostgresBranch(this, transaction, session, backend, Math.max(1, limit.leftMs));
     } finally {
       limit.release();
@@ -199,12 +216,13 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
 
   hold(transaction: TransactionName, session: PostgresSession): void {
     this.#held.hold(transaction, session);
+    this.#pinned.markPrepared(transaction);
   }
 
-  async terminate({ pid, knownAt }: BackendProcess): Promise<void> {
+  async terminate(backend: BackendProcess): Promise<void> {
     try {
-      await this.#ask(`terminate backend ${pid}`, { timeoutMs: TERMINATE_MS }, (session) =>
-        session.query(say.TERMINATE, [pid, knownAt]),
+      await this.#ask(`terminate backend ${backend.pid}`, { timeoutMs: TERMINATE_MS }, (session) =>
+        session.query(TERMINATE, identityOf(backend)),
       );
     } catch {
       // Then it ends by its own limits: those of its statements, or of a pause between two.
@@ -219,13 +237,14 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     for (;;) {
       try {
         const became = await this.#on(limit, async (session) => {
-          const isAlive = (await session.query(say.IS_ALIVE, [backend.pid, backend.knownAt])).rows.length > 0;
+          const isAlive = (await session.query(IS_RUNNING, identityOf(backend))).rows.length > 0;
           const gid = say.globalId(transaction, this.name);
           if ((await session.query(say.IS_PREPARED, [gid])).rows.length > 0) return "prepared";
           return isAlive ? null : "unknown";
         });
         if (became !== null) return became;
-        await limit.race(this.terminate(backend));
+        // A pooler's process may prepare at any moment, and then serve another client.
+        if (backend.isDedicated) await limit.race(this.terminate(backend));
       } catch (error) {
         // The server may be starting again.
         if (limit.over !== null) throw error;
@@ -255,7 +274,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     const session = await this.#open(limit);
     try {
       const results = await limit.race(session.results(say.beginStatement(limit.leftMs, isolation)));
-      const { pid, knownAt, slots, version, versionNumber, lockSeconds, hasForeignTables } =
+      const { pid, startedAt, slots, version, versionNumber, lockSeconds, hasForeignTables } =
         results.flatMap(({ rows }) => rows)[0] ?? {};
       if (Number(versionNumber) < LEAST_VERSION * 10_000) {
         throw settings(limit.what, `PostgreSQL ${String(version)} is too old: upgrade to ${LEAST_VERSION} or later`);
@@ -266,17 +285,20 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
           "max_prepared_transactions is 0, which disables two-phase commit: set it in postgresql.conf to at least the number of concurrent transactions (for example, max_connections), and restart PostgreSQL",
         );
       }
+      const isDedicated = session.isDirectTo(Number(pid));
       return {
         session,
         backend: {
           pid: Number(pid),
-          knownAt: String(knownAt),
+          startedAt: String(startedAt),
+          isDedicated,
+          needsPin: !isDedicated && session.canPin,
           lockTimeoutMs: Number(lockSeconds) * 1_000 || Number.POSITIVE_INFINITY,
           hasForeignTables: String(hasForeignTables) === "true",
         },
       };
     } catch (error) {
-      const said = understood(limit, session, error);
+      const said = poolerRefusal(limit.what, error) ?? understood(limit, session, error);
       session.destroy();
       throw said;
     }
@@ -287,11 +309,11 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     const limit = this.limit(`${this.name}: ${how.toLowerCase()} ${transaction}`, call);
     const statement = `${how} PREPARED '${say.globalId(transaction, this.name)}'`;
     try {
-      const held = this.#held.take(transaction);
+      const held = await this.#pinned.take(transaction, limit);
       if (held !== null && (await this.#carriedOut(held, statement, limit))) return;
       while (!(await this.#carriedOut(await this.#open(limit), statement, limit))) await limit.pause(AGAIN_MS);
     } finally {
-      limit.release();
+      this.#release(limit);
     }
   }
 
@@ -302,7 +324,8 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
       session.giveBack();
       return true;
     } catch (error) {
-      if (limit.over !== null) session.destroy();
+      // A pooler that reorders the batch of a pinned session leaves its transaction open.
+      if (limit.over !== null || sqlState(error) === SqlState.activeTransaction) session.destroy();
       else session.giveBack();
       if (limit.over !== null) throw limit.over;
       if (session.isLost) return false;
@@ -338,16 +361,25 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     what: string,
     call: CallOptions,
     use: (session: RecordSession) => Promise<T>,
+    transaction?: TransactionName,
   ): Promise<T> {
     const limit = this.limit(`${this.name}: ${what}`, call);
     try {
+      const own = transaction === undefined ? null : await this.#pinned.run(transaction, limit, use);
+      if (own !== null) return own.value;
       const shared = await limit.race(this.#pool());
       if (which === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
       const pool = this.#reservedPool ?? shared;
       return await this.#on(limit, (session) => use(recordSession(session)), pool);
     } finally {
-      limit.release();
+      this.#release(limit);
     }
+  }
+
+  /** Ends a call that prepared transactions wait for. */
+  #release(limit: Limit): void {
+    if (this.#isBehindPooler && limit.over?.code === "TIMEOUT") warnOfFullPool(this.name);
+    limit.release();
   }
 
   async #on<T>(limit: Limit, ask: (session: PostgresSession) => Promise<T>, pool?: PostgresPool): Promise<T> {

@@ -26,7 +26,7 @@ export const POSTGRES_RECORDS: RecordDialect = {
   isDeadlock: (error) => sqlState(error) === SqlState.deadlock,
 };
 
-export function recordSession(session: PostgresSession): RecordSession {
+export function recordSession(session: Pick<PostgresSession, "query" | "results">): RecordSession {
   return {
     async inspect() {
       const { role, readOnly, persistence } = (await session.query(INSPECT)).rows[0] ?? {};

@@ -1,12 +1,17 @@
 import type { Limit } from "../../../connection/remote/limit.ts";
 import { unauthenticated, unavailable } from "../errors.ts";
 import { isStranger, type PostgresClient, type PostgresPool, type PostgresResult, sqlState } from "./driver.ts";
+import { afterRollback, canBatch, isDirect, poolerRefusal } from "./pooler.ts";
+import { PIN } from "./statements.ts";
 
 /** A connection that is ours until it is given back: clean, or not at all. */
 export class PostgresSession {
+  /** Called once, when the connection is given back or destroyed. */
+  onRelease: (() => void) | null = null;
   readonly #client: PostgresClient;
   #isLost = false;
   #isOurs = true;
+  #isPinned = false;
   /** A connection that breaks between two statements would otherwise end the program. */
   readonly #onError = (): void => {
     this.#isLost = true;
@@ -17,7 +22,7 @@ export class PostgresSession {
     client.on("error", this.#onError);
   }
 
-  /** @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, or why the call is over */
+  /** @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, DATABASE_SETTINGS, or why the call is over */
   static async open(pool: PostgresPool, limit: Limit): Promise<PostgresSession> {
     const opening = pool.connect();
     try {
@@ -31,13 +36,28 @@ export class PostgresSession {
         );
         throw limit.over;
       }
-      throw isStranger(sqlState(error) ?? "") ? unauthenticated(limit.what, error) : unavailable(limit.what, error);
+      if (isStranger(sqlState(error) ?? "")) throw unauthenticated(limit.what, error);
+      throw poolerRefusal(limit.what, error) ?? unavailable(limit.what, error);
     }
   }
 
   /** Whether it breaks, or has ended: then what was not prepared is undone, or will be when the server notices. */
   get isLost(): boolean {
     return this.#isLost;
+  }
+
+  /** Whether the next statement can leave a pinning transaction without giving up the server connection. */
+  get canPin(): boolean {
+    return canBatch(this.#client);
+  }
+
+  isDirectTo(backendPid: number): boolean {
+    return isDirect(this.#client, backendPid);
+  }
+
+  /** Notes that the transaction of `PIN` is open. The next statement rolls it back first. */
+  markPinned(): void {
+    this.#isPinned = true;
   }
 
   /** Of several statements in one text: the last one's result. */
@@ -48,7 +68,7 @@ export class PostgresSession {
   /** One result for each statement in the text. */
   async results(text: string, values?: readonly unknown[]): Promise<readonly PostgresResult[]> {
     try {
-      const result = await (values ? this.#client.query(text, [...values]) : this.#client.query(text));
+      const result = await this.#send(text, values);
       return (Array.isArray(result) ? result : [result]) as PostgresResult[];
     } catch (error) {
       // Only the severity says whether an error ends the session, and the driver has it in the server's language. An empty
@@ -59,9 +79,17 @@ export class PostgresSession {
     }
   }
 
+  /** Runs `text` outside the pinning transaction, and pins again. After a failure the session must be destroyed. */
+  async resultsKeepingPin(text: string): Promise<readonly PostgresResult[]> {
+    this.#isPinned = false;
+    const results = await this.results(["ROLLBACK", text, ...PIN].join("; "));
+    this.#isPinned = true;
+    return results.slice(1, -PIN.length);
+  }
+
   /** Back into the pool, if it is still good. Only when no transaction is open on it. */
   giveBack(): void {
-    this.#release(this.#isLost);
+    this.#release(this.#isLost || this.#isPinned);
   }
 
   /** Ends the connection. What the server is at goes on until it notices. */
@@ -70,11 +98,18 @@ export class PostgresSession {
     this.#release(true);
   }
 
+  #send(text: string, values?: readonly unknown[]): Promise<unknown> {
+    if (!this.#isPinned) return values ? this.#client.query(text, [...values]) : this.#client.query(text);
+    this.#isPinned = false;
+    return afterRollback(this.#client, text);
+  }
+
   #release(destroy: boolean): void {
     if (!this.#isOurs) return;
     this.#isOurs = false;
     this.#client.release(destroy);
     // The pool listens by now.
     this.#client.removeListener("error", this.#onError);
+    this.onRelease?.();
   }
 }

@@ -1,6 +1,7 @@
 /** What is said to PostgreSQL, names within it already checked. */
 import type { IsolationLevel } from "../../isolation.ts";
 import type { TransactionName } from "../../participant.ts";
+import { HELD_MS } from "../held-sessions.ts";
 import { headOf, type Statement, statementsOf } from "../sql-tokens.ts";
 
 const PREFIX = "quorate";
@@ -20,7 +21,7 @@ export function transactionOf(gid: string, participant: string): TransactionName
 }
 
 /** Every column is text, so the application's type parsers and DateStyle do not matter. */
-const BACKEND = `SELECT pg_backend_pid()::text AS pid, to_json(clock_timestamp()) #>> '{}' AS "knownAt",
+const BACKEND = `SELECT pg_backend_pid()::text AS pid, to_json(statement_timestamp()) #>> '{}' AS "startedAt",
   current_setting('max_prepared_transactions') AS slots,
   current_setting('server_version') AS version, current_setting('server_version_num') AS "versionNumber",
   extract(epoch FROM current_setting('lock_timeout')::interval)::text AS "lockSeconds",
@@ -28,7 +29,8 @@ const BACKEND = `SELECT pg_backend_pid()::text AS pid, to_json(clock_timestamp()
 
 /**
  * Describes the backend, then begins with timeouts that the server enforces even if this process is frozen. The description
- * has a transaction of its own, because a query would fix the branch's snapshot and isolation level.
+ * has a transaction of its own, because a query would fix the branch's snapshot and isolation level. Both are sent in one
+ * message, so they run in the same process even behind a pooler, and have the same start time.
  */
 export function beginStatement(longestMs: number, isolation?: IsolationLevel): string {
   const ms = timeoutSetting(longestMs);
@@ -44,6 +46,9 @@ export function beginStatement(longestMs: number, isolation?: IsolationLevel): s
 export function withLockTimeout(statement: string, longestMs: number): string {
   return `SET LOCAL lock_timeout = ${timeoutSetting(longestMs)}; ${statement}`;
 }
+
+/** An empty transaction, which keeps a pooler from lending the server connection to another client. */
+export const PIN: readonly string[] = ["BEGIN", `SET LOCAL idle_in_transaction_session_timeout = ${HELD_MS}`];
 
 /** 0 means no limit. */
 function timeoutSetting(ms: number): number {
@@ -70,13 +75,6 @@ export const ACTIVITY: string = `SELECT CASE
 export const PREPARED = "SELECT gid FROM pg_prepared_xacts WHERE database = current_database()";
 
 export const IS_PREPARED = "SELECT 1 FROM pg_prepared_xacts WHERE database = current_database() AND gid = $1";
-
-/** Numbers of processes are used again: one that began later is another's. */
-const OWN_PROCESS = "FROM pg_stat_activity WHERE pid = $1 AND backend_start <= $2::timestamptz";
-
-export const IS_ALIVE: string = `SELECT 1 ${OWN_PROCESS}`;
-
-export const TERMINATE: string = `SELECT pg_terminate_backend(pid) ${OWN_PROCESS}`;
 
 const CONTROL =
   /^(?:begin|start transaction|commit|end|abort|prepare transaction(?! as | \()|rollback(?! (?:work |transaction )?to )) /;

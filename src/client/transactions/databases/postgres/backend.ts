@@ -1,0 +1,35 @@
+/**
+ * Finds a branch's server process from another connection.
+ *
+ * A process ID alone does not identify a branch: a pooler lends the process to other clients as soon as the transaction
+ * ends, and IDs are reused. So the process is matched together with the start time of the branch's transaction.
+ */
+
+/** The server process that runs a branch. */
+export interface BackendProcess {
+  readonly pid: number;
+  /** When the branch's transaction began, by the server's clock, to the microsecond. */
+  readonly startedAt: string;
+  /** Whether the process belongs to this connection alone. False if a pooler is, or may be, in between. */
+  readonly isDedicated: boolean;
+  /** Whether the session pins its server connection between PREPARE and the outcome. */
+  readonly needsPin: boolean;
+  /** The session's own `lock_timeout`; infinite if it has none. */
+  readonly lockTimeoutMs: number;
+  readonly hasForeignTables: boolean;
+}
+
+/** With `track_activities` off, the server reports no transaction start. A dedicated process is then known by its age. */
+const RUNS_BRANCH = `FROM pg_stat_activity WHERE pid = $1 AND (xact_start = $2::timestamptz
+  OR $3::boolean AND state = 'disabled' AND backend_start <= $2::timestamptz)`;
+
+/** Returns a row while the branch is neither prepared nor ended. */
+export const IS_RUNNING: string = `SELECT 1 ${RUNS_BRANCH}`;
+
+/** The check and the signal are not atomic. Use it only while no other client can get the process in between. */
+export const TERMINATE: string = `SELECT pg_terminate_backend(pid) ${RUNS_BRANCH}`;
+
+/** The values for {@link IS_RUNNING} and {@link TERMINATE}. */
+export function identityOf({ pid, startedAt, isDedicated }: BackendProcess): readonly unknown[] {
+  return [pid, startedAt, isDedicated];
+}

@@ -1,0 +1,95 @@
+/**
+ * Lets a three-phase branch behind a pooler write its record on its own server connection. Any other connection would have
+ * to come from the pooler, whose pool may be full of clients that wait for the branch's locks.
+ *
+ * The coordinator creates the record while it prepares the branch, so that write waits until the branch is prepared.
+ */
+
+import { OneAtATime } from "../../../../shared/node/one-at-a-time.ts";
+import type { Limit } from "../../../connection/remote/limit.ts";
+import type { TransactionName } from "../../participant.ts";
+import { understood } from "../errors.ts";
+import type { HeldSessions } from "../held-sessions.ts";
+import type { RecordSession } from "../sql-records.ts";
+import type { PostgresResult } from "./driver.ts";
+import { recordSession } from "./records.ts";
+import type { PostgresSession } from "./session.ts";
+
+interface Entry {
+  /** Resolved when the branch is prepared, or has released its session. */
+  readonly settled: PromiseWithResolvers<void>;
+  readonly uses: OneAtATime;
+}
+
+export class PinnedRecords {
+  readonly #held: HeldSessions<PostgresSession>;
+  readonly #entries = new Map<TransactionName, Entry>();
+
+  constructor(held: HeldSessions<PostgresSession>) {
+    this.#held = held;
+  }
+
+  /** Tracks a branch until its session is released. */
+  add(transaction: TransactionName, session: PostgresSession): void {
+    const entry: Entry = { settled: Promise.withResolvers(), uses: new OneAtATime() };
+    this.#entries.set(transaction, entry);
+    session.onRelease = () => {
+      if (this.#entries.get(transaction) === entry) this.#entries.delete(transaction);
+      entry.settled.resolve();
+    };
+  }
+
+  has(transaction: TransactionName): boolean {
+    return this.#entries.has(transaction);
+  }
+
+  markPrepared(transaction: TransactionName): void {
+    this.#entries.get(transaction)?.settled.resolve();
+  }
+
+  /** Takes the held session for the outcome, after the record calls that are using it. Null: there is none. */
+  async take(transaction: TransactionName, limit: Limit): Promise<PostgresSession | null> {
+    const uses = this.#entries.get(transaction)?.uses;
+    if (uses === undefined) return this.#held.take(transaction);
+    const taking = uses.run(async () => this.#held.take(transaction));
+    try {
+      return await limit.race(taking);
+    } catch (error) {
+      void taking.then((session) => session?.destroy());
+      throw error;
+    }
+  }
+
+  /** Null: the branch has no session, and `use` was not called. */
+  async run<T>(
+    transaction: TransactionName,
+    limit: Limit,
+    use: (session: RecordSession) => Promise<T>,
+  ): Promise<{ readonly value: T } | null> {
+    const entry = this.#entries.get(transaction);
+    if (entry === undefined) return null;
+    await limit.race(entry.settled.promise);
+    return await limit.race(entry.uses.run(() => this.#borrow(transaction, limit, use)));
+  }
+
+  async #borrow<T>(
+    transaction: TransactionName,
+    limit: Limit,
+    use: (session: RecordSession) => Promise<T>,
+  ): Promise<{ readonly value: T } | null> {
+    if (limit.over !== null) throw limit.over;
+    const session = this.#held.take(transaction);
+    if (session === null) return null;
+    const results = (text: string): Promise<readonly PostgresResult[]> => session.resultsKeepingPin(text);
+    const query = async (text: string): Promise<PostgresResult> => (await results(text)).at(-1) as PostgresResult;
+    try {
+      const value = await limit.race(use(recordSession({ results, query })));
+      this.#held.hold(transaction, session);
+      return { value };
+    } catch (error) {
+      const failure = understood(limit, session, error);
+      session.destroy();
+      throw failure;
+    }
+  }
+}
