@@ -92,6 +92,16 @@ for (const kind of [MARIADB, MYSQL]) {
       }
     });
 
+    test("a result can also be read as the driver's pair, as Drizzle does", async () => {
+      await q.transaction(async (tx) => {
+        const [written, read] = [await tx.on(db).query(INSERT), await tx.on(db).query("select id from t")];
+        const [rows, fields] = read as unknown as [unknown, { name: string }[]];
+        assert.deepEqual([rows, fields[0]?.name], [[{ id: 1 }], "id"]);
+        assert.equal((written as unknown as [ResultSetHeader])[0].affectedRows, 1);
+        assert.deepEqual(read, { rows: [{ id: 1 }], affectedRows: 0, insertId: 0 });
+      });
+    });
+
     test("a callback pool works", async () => {
       assert.equal(await run(mariadb("db", pool.pool), [INSERT]), "committed");
       assert.equal(await count(), 1);

@@ -19,6 +19,7 @@ import { branchOver, conflict, outcomeUnknown, refused, settings, tooLong, unava
 import { checkQuery } from "../options.ts";
 import { headOf, type Statement, statementsOf } from "../sql-tokens.ts";
 import { ErrorNumber, errorNumber, isConflict, isStatementTimeout, type MariadbResult } from "./driver.ts";
+import { ownerLock } from "./owner-lock.ts";
 import type { RollbackGuard } from "./rollback-guard.ts";
 import type { MariadbSession } from "./session.ts";
 import { type Xid, xidText } from "./xid.ts";
@@ -47,8 +48,8 @@ export interface MariadbPlace {
   hold(transaction: TransactionName, session: MariadbSession): void;
   /** Whether a session waits for the outcome of a transaction of this name. */
   holds(transaction: TransactionName): boolean;
-  /** Ends a session of the server. Never rejects. */
-  kill(thread: number): Promise<void>;
+  /** Kills the session that owns the branch, if there is one. Never rejects. */
+  kill(xid: Xid): Promise<void>;
   /** Whether a session that was lost had prepared the branch. */
   afterLoss(xid: Xid, limit: Limit): Promise<"prepared" | "unknown">;
 }
@@ -100,6 +101,8 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     this.#characteristics = characteristics;
     for (const statement of characteristics) await this.#session.query(statement);
     await this.#session.query(`XA START ${xidText(this.#xid)}`);
+    // Inside the transaction, where a proxy cannot switch to another server connection.
+    await this.#session.own(ownerLock(this.#xid));
   }
 
   async prepare(call: CallOptions): Promise<PreparedVote> {
@@ -309,10 +312,8 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   /** For a session of which nobody knows what it is at: the server shall not go on with it. Never rejects. */
   #sever(): Promise<void> {
     this.#isOver = true;
-    const wasLost = this.#session.isLost;
     this.#session.destroy();
-    // Numbers of sessions begin anew with the server: one that is lost may be another's by now.
-    this.#severed ??= wasLost ? Promise.resolve() : this.#place.kill(this.#xid.thread);
+    this.#severed ??= this.#place.kill(this.#xid);
     return this.#severed;
   }
 

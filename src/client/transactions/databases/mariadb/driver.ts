@@ -34,6 +34,23 @@ export interface MariadbResult<Row = Record<string, unknown>> {
   readonly insertId: number | string;
 }
 
+/** The rows or the status, and the column definitions. */
+export type DriverResult = readonly [unknown, unknown];
+
+/** The result can also be read as the driver's pair, which is what libraries built on `mysql2` do. */
+export function resultOf(pair: DriverResult): MariadbResult {
+  const [first, fields] = pair;
+  const { affectedRows, insertId } = first as MariadbResult;
+  const result = Array.isArray(first)
+    ? { rows: first as Record<string, unknown>[], affectedRows: 0, insertId: 0 }
+    : { rows: [], affectedRows, insertId };
+  return Object.defineProperties(result, {
+    0: { value: first },
+    1: { value: fields },
+    [Symbol.iterator]: { value: () => pair.values() },
+  });
+}
+
 /** Error numbers of the server that matter here. */
 export const ErrorNumber = {
   lockWaitTimeout: 1205,

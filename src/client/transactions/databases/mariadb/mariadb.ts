@@ -31,6 +31,7 @@ import { RECORD_CONNECTIONS, type RecordSession, SqlRecords } from "../sql-recor
 import { MariadbBranch, type MariadbHandle, type MariadbPlace } from "./branch.ts";
 import { Catalog } from "./catalog.ts";
 import { ErrorNumber, errorNumber, type MariadbCallbackPool, type MariadbPool } from "./driver.ts";
+import { ownerLock } from "./owner-lock.ts";
 import { MARIADB_RECORDS, recordSession } from "./records.ts";
 import { type ClosablePool, reservedPool } from "./reserved-pool.ts";
 import { RollbackGuard } from "./rollback-guard.ts";
@@ -99,9 +100,6 @@ const AGAIN_MS = 20;
 /** A branch that stays where nobody can end it so long is kept by a session that lives; others take a moment to end it. */
 const KEPT_MS = 500;
 const KILL_MS = 2_000;
-const SESSIONS = "SELECT 1 FROM information_schema.processlist";
-/** For the server to notice that a connection is lost. */
-const NOTICED_MS = 2_000;
 
 /**
  * Creates a two-phase commit (XA) participant for MariaDB 10.5.2 or later: `tx.on(stock).query("update …")`.
@@ -156,7 +154,13 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     this.name = name;
     this.#isolation = isolation;
     this.#source = source;
-    this.records = new SqlRecords(name, MARIADB_RECORDS, (...request) => this.#withRecordSession(...request));
+    this.records = new SqlRecords(name, MARIADB_RECORDS, (which, what, call, use) =>
+      this.#withRecordSession(which, what, call, use),
+    );
+  }
+
+  get handleMethods(): readonly string[] {
+    return ["query"];
   }
 
   async begin(
@@ -216,20 +220,20 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     return this.#held.has(transaction);
   }
 
-  async kill(thread: number): Promise<void> {
+  async kill(xid: Xid): Promise<void> {
     try {
-      const limit = this.limit(`${this.name}: kill session ${thread}`, { timeoutMs: KILL_MS });
-      await this.#on(limit, (session) => this.#kill(session, thread)).finally(() => limit.release());
+      const limit = this.limit(`${this.name}: kill the session of ${xid.transaction}`, { timeoutMs: KILL_MS });
+      await this.#on(limit, (session) => this.#kill(session, xid)).finally(() => limit.release());
     } catch {
       // Then it ends by its own limits: those of a wait for a lock, or for the next statement.
     }
   }
 
   async afterLoss(xid: Xid, limit: Limit): Promise<"prepared" | "unknown"> {
-    for (const since = nodeClock.now(); ; await limit.pause(AGAIN_MS)) {
+    for (; ; await limit.pause(AGAIN_MS)) {
       try {
         const { isPrepared, isAlive } = await this.#on(limit, async (session) => {
-          const alive = await session.rows(`${SESSIONS} WHERE id = ${xid.thread}`);
+          const alive = await session.rows(ownerLock(xid).isHeld);
           const prepared = await this.#prepared(session);
           return {
             isAlive: alive.length > 0,
@@ -237,8 +241,8 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
           };
         });
         if (isPrepared) return "prepared";
-        // Numbers of sessions are used again once the server was restarted, so one that lives need not be that one.
-        if (!isAlive || nodeClock.now() - since > NOTICED_MS) return "unknown";
+        if (!isAlive) return "unknown";
+        await limit.race(this.kill(xid));
       } catch (error) {
         // The server may be starting again.
         if (limit.over !== null) throw error;
@@ -335,9 +339,8 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
         if (await this.#end(session, xid, how, limit)) continue;
         isOver = false;
         limit.lastFailure = unavailable(limit.what, new Error(`server session ${xid.thread} still holds the branch`));
-        // The session that keeps a branch is idle. IDs are reused after a restart, so a busy session is another client's.
-        if (killing && (await session.rows(`${SESSIONS} WHERE id = ${xid.thread} AND command = 'Sleep'`)).length > 0)
-          await this.#kill(session, xid.thread);
+        // An owner that is not idle is finishing the branch itself.
+        if (killing && (await session.rows(ownerLock(xid).isIdle)).length > 0) await this.#kill(session, xid);
       }
       return isOver;
     });
@@ -363,12 +366,14 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     }
   }
 
-  async #kill(session: MariadbSession, thread: number): Promise<void> {
+  async #kill(session: MariadbSession, xid: Xid): Promise<void> {
+    const { kill, afterKill } = ownerLock(xid);
     try {
-      await session.query(`KILL CONNECTION ${thread}`);
+      await session.query(kill);
     } catch (error) {
       if (errorNumber(error) !== ErrorNumber.unknownThread) throw error;
     }
+    await session.query(afterKill);
   }
 
   /** All of this participant. */

@@ -2,13 +2,16 @@ import { QuorateError } from "../../../../errors.ts";
 import type { Limit } from "../../../connection/remote/limit.ts";
 import { permissionDenied, unauthenticated, unavailable } from "../errors.ts";
 import {
+  type DriverResult,
   ErrorNumber,
   errorNumber,
   isLoss,
   type MariadbConnection,
   type MariadbPool,
   type MariadbResult,
+  resultOf,
 } from "./driver.ts";
+import type { OwnerLock } from "./owner-lock.ts";
 import { checkDurability, SHOW_VARIABLES, setTimeouts, type Variables } from "./variables.ts";
 
 /** What was found on a connection when it was used first. */
@@ -28,6 +31,7 @@ export class MariadbSession {
   #isOurs = true;
   #limited = false;
   #hasEnabledAutocommit = false;
+  #ownerLock: OwnerLock | null = null;
 
   private constructor(connection: MariadbConnection) {
     this.#connection = connection;
@@ -59,7 +63,7 @@ export class MariadbSession {
     }
   }
 
-  /** The server's number for it. */
+  /** The connection ID announced at login. Behind a proxy, or after a restart, it may be another session's. */
   get thread(): number {
     return this.#connection.threadId;
   }
@@ -75,10 +79,7 @@ export class MariadbSession {
 
   /** Rows come in the format that the pool is configured with. */
   async query(sql: string, values?: readonly unknown[]): Promise<MariadbResult> {
-    const said = await this.#send(sql, values);
-    if (Array.isArray(said)) return { rows: said as Record<string, unknown>[], affectedRows: 0, insertId: 0 };
-    const { affectedRows, insertId } = said as MariadbResult;
-    return { rows: [], affectedRows, insertId };
+    return resultOf(await this.#send(sql, values));
   }
 
   /** For Quorate's own queries: strings by column name, whatever the pool's row format. */
@@ -88,7 +89,7 @@ export class MariadbSession {
       readonly config?: Partial<Record<keyof typeof PLAIN_ROWS, unknown>>;
     };
     const isPlain = !config?.rowsAsArray && !config?.nestTables && (config?.typeCast ?? true) === true;
-    const rows = (await this.#send(isPlain ? sql : { sql, ...PLAIN_ROWS })) as Record<
+    const rows = (await this.#send(isPlain ? sql : { sql, ...PLAIN_ROWS }))[0] as Record<
       string,
       string | number | Buffer | null
     >[];
@@ -99,17 +100,17 @@ export class MariadbSession {
 
   /** Runs a rollback statement. Returns false if the server warns that it could not undo everything. */
   async rollBack(statement: string): Promise<boolean> {
-    const { warningStatus } = (await this.#send(statement)) as { readonly warningStatus?: number };
+    const { warningStatus } = (await this.#send(statement))[0] as { readonly warningStatus?: number };
     if (warningStatus === 0) return true;
     return !(await this.rows("SHOW WARNINGS")).some((row) => Number(row["Code"]) === ErrorNumber.incompleteRollback);
   }
 
-  async #send(query: string | object, values?: readonly unknown[]): Promise<unknown> {
+  async #send(query: string | object, values?: readonly unknown[]): Promise<DriverResult> {
     const sql = query as string;
     try {
-      if (!values) return (await this.#connection.query(sql))[0];
+      if (!values) return await this.#connection.query(sql);
       // Named placeholders take an object.
-      return (await this.#connection.query(sql, Symbol.iterator in values ? [...values] : values))[0];
+      return await this.#connection.query(sql, Symbol.iterator in values ? [...values] : values);
     } catch (error) {
       if (isLoss(error)) this.#isLost = true;
       throw error;
@@ -125,6 +126,13 @@ export class MariadbSession {
     const seconds = Math.max(1, Math.ceil(longestMs / 1_000));
     this.#limited = true;
     await this.query(setTimeouts(this.variables, seconds));
+  }
+
+  /** Marks the session as a branch's owner until it is given back. */
+  async own(lock: OwnerLock): Promise<void> {
+    if (this.#ownerLock !== null) return;
+    this.#ownerLock = lock;
+    await this.query(lock.acquire);
   }
 
   async restoreLimits(): Promise<void> {
@@ -147,9 +155,9 @@ export class MariadbSession {
     if (!this.#isOurs) return;
     this.#isOurs = false;
     const connection = this.#connection;
-    if (!this.#limited && !this.#hasEnabledAutocommit) return connection.release();
+    if (!this.#limited && !this.#hasEnabledAutocommit && this.#ownerLock === null) return connection.release();
     this.#restore().then(
-      () => connection.release(),
+      (isReusable) => (isReusable ? connection.release() : connection.destroy()),
       () => connection.destroy(),
     );
   }
@@ -162,9 +170,12 @@ export class MariadbSession {
     this.#connection.destroy();
   }
 
-  async #restore(): Promise<void> {
+  /** False: another session is about to kill this one. */
+  async #restore(): Promise<boolean> {
+    if (this.#ownerLock !== null && (await this.rows(this.#ownerLock.release))[0]?.["reusable"] !== "1") return false;
     await this.restoreLimits();
     if (this.#hasEnabledAutocommit) await this.query("SET autocommit = 0");
+    return true;
   }
 
   async #look(what: string): Promise<void> {

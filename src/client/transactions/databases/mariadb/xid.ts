@@ -6,8 +6,8 @@
  *     bqual        <participant>#<the server's number of the session>    at most 64 bytes
  *
  * A server knows a branch once, and several of its databases may take part in one transaction: hence the participant. A
- * prepared branch of a living session can be ended by that session alone (MariaDB): hence its number, by which another
- * process ends the session first.
+ * prepared branch of a living session can be ended by that session alone (MariaDB). The session's number tells
+ * operators which one that is. Quorate finds the session by its lock (`owner-lock.ts`), never by the number.
  *
  * The format ID of a three-phase branch is a checksum of the database that holds its record. XA RECOVER is server-wide, and
  * recovery in another database would otherwise find the branch without a record and abort it.

@@ -1,0 +1,37 @@
+/**
+ * Identifies the session that owns a branch.
+ *
+ * A connection ID does not: IDs start again after a restart or failover, and a proxy announces IDs of its own. So the owner
+ * holds a user-level lock named after the branch, and the server looks up the lock's holder in the KILL statement itself.
+ */
+
+import { createHash } from "node:crypto";
+import { type Xid, xidText } from "./xid.ts";
+
+export interface OwnerLock {
+  readonly acquire: string;
+  /** Returns `reusable` = 1 unless a KILL may already have looked the session up. */
+  readonly release: string;
+  /** Returns a row if the owner is connected. */
+  readonly isHeld: string;
+  /** Returns a row if the owner is connected and runs no statement. */
+  readonly isIdle: string;
+  /** Fails with "unknown thread" if there is no owner. Follow it with `afterKill`. */
+  readonly kill: string;
+  readonly afterKill: string;
+}
+
+export function ownerLock(xid: Xid): OwnerLock {
+  // MySQL allows 64 characters in a lock name.
+  const digest = createHash("sha256").update(xidText(xid)).digest("hex").slice(0, 40);
+  const [owner, killer] = [`'quorate:owner:${digest}'`, `'quorate:killer:${digest}'`];
+  return {
+    acquire: `SELECT GET_LOCK(${owner}, 0)`,
+    release: `SELECT RELEASE_LOCK(${owner}) AS released, IS_FREE_LOCK(${killer}) AS reusable`,
+    isHeld: `SELECT 1 FROM DUAL WHERE IS_USED_LOCK(${owner}) IS NOT NULL`,
+    isIdle: `SELECT 1 FROM information_schema.processlist WHERE id = IS_USED_LOCK(${owner}) AND command = 'Sleep'`,
+    // The second lock keeps an owner that finishes just now from returning its connection to the pool.
+    kill: `KILL CONNECTION IF(GET_LOCK(${killer}, 0), COALESCE(IS_USED_LOCK(${owner}), 0), 0)`,
+    afterKill: `DO RELEASE_LOCK(${killer})`,
+  };
+}
