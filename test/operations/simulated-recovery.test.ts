@@ -8,6 +8,7 @@ import type { Method, StreamCall } from "../../src/server/member/front-door.ts";
 import type { MemberOptions } from "../../src/server/member/member-options.ts";
 import { createMethods } from "../../src/server/member/methods.ts";
 import { execute, linearize } from "../../src/server/member/service-context.ts";
+import { AuthOperation } from "../../src/server/state-machine/auth/change.ts";
 import { ownCommand } from "../../src/server/state-machine/command.ts";
 import { snapshot } from "../../src/shared/wire/methods.ts";
 import { rangeRequest } from "../../src/shared/wire/range-request.ts";
@@ -98,6 +99,23 @@ async function cluster(options: Options, seed = 1): Promise<{ sim: MachineRoom; 
   await sim.timeline.run(50);
   return { sim, a, b, c };
 }
+
+test("a forced cluster keeps its users and replaces the token secret", async () => {
+  const { a, b, c } = await cluster({});
+  for (const change of [
+    { operation: AuthOperation.userAdd, user: "root", secret: "hash" },
+    { operation: AuthOperation.userGrantRole, user: "root", role: "root" },
+    { operation: AuthOperation.enable, secret: "old" },
+  ]) {
+    await a.run(() => execute(a.replica, ownCommand({ type: "auth", change })));
+  }
+  await a.put("syncs the log");
+  for (const { machine } of [a, b, c]) machine.kill();
+  await a.restart(FORCE);
+  const { auth } = a.replica;
+  assert.deepEqual([auth.isEnabled, auth.passwordOf("root")], [true, "hash"]);
+  assert.match(auth.secret, /^[\w-]{43}$/);
+});
 
 for (const options of [
   { engine: "raft" },

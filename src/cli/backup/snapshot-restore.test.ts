@@ -94,6 +94,19 @@ test("unusable input is refused before anything is written", async () => {
   assert.equal((await restore(fixture.subarray(0, -32), { skipHashCheck: true })).keys, 2);
 });
 
+test("the members of one restore share a token secret, and another restore of the file has its own", async () => {
+  const secretOf = async (options: Partial<SnapshotRestoreOptions>): Promise<string> => {
+    const dataDir = newPath();
+    await restore(fixture, { dataDir, bumpRevision: 100, ...options });
+    return (await readDataDirectory(nodeEnvironment(), dataDir)).keyspace.auth.secret;
+  };
+  const initialCluster = ["a", "b"].map((name) => ({ name, peerUrls: urlsOf(name) }));
+  const first = await secretOf({ initialCluster });
+  assert.equal(await secretOf({ initialCluster, name: "b" }), first);
+  const others = [await secretOf({ initialCluster, bumpRevision: 200 }), await secretOf({}), await secretOf({})];
+  assert.equal(new Set([first, ...others]).size, 4);
+});
+
 test("an interrupted restore cannot be served but can be repeated, and a finished one is never overwritten", async () => {
   const dataDir = newPath();
   for (const name of ["lost+found", "quorate-restore.tmp/snapshots"])

@@ -1,5 +1,5 @@
 /** Builds one member's data directory from a snapshot file. The same file and flags give every member the same state. */
-import { createHash } from "node:crypto";
+import { createHash, createHmac, randomBytes } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ClusterId, Disk } from "../../environment.ts";
@@ -60,7 +60,11 @@ export async function restoreSnapshot(path: string, options: SnapshotRestoreOpti
   }
   const clusterId = restoredClusterId(cluster.clusterId, file, revision);
   const identity = { clusterId, memberId: cluster.self.id, engine };
-  const seed = { engine: choice.kind, keyspace, position: { index: 1, epoch: 1 }, state: { members: cluster.members } };
+  // Members that are restored separately need the same token secret, but two clusters from one file must not share it.
+  const salt = initialCluster.length === 1 ? randomBytes(32) : clusterId.toString();
+  const secret = createHmac("sha256", keyspace.auth.secret).update(salt).digest("base64url");
+  const state = { members: cluster.members };
+  const seed = { engine: choice.kind, keyspace, position: { index: 1, epoch: 1 }, state, secret };
   await populate(environment.disk, dataDir, (staging) =>
     seedStorage(environment, staging, { identity }, async () => seed),
   );

@@ -1,4 +1,5 @@
 /** --force-new-cluster: makes a stopped member the only member of its cluster. See docs/internals/backup.md. */
+import { randomBytes } from "node:crypto";
 import type { Environment } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { Engines } from "../consensus/engines.ts";
@@ -69,6 +70,7 @@ async function plan(
   return {
     engine: choice.kind,
     keyspace,
+    secret: randomBytes(32).toString("base64url"),
     position: { index: last.index + 1, epoch: Math.max(savedEpoch, last.epoch, snapshot?.epoch ?? 0) + 1 },
     state: {
       members: [

@@ -6,6 +6,7 @@ import { emptyMembership } from "../consensus/membership.ts";
 import { diskFull } from "../persistence/fault.ts";
 import { openStorage, type StorageOptions } from "../persistence/open-storage.ts";
 import type { Storage } from "../persistence/storage.ts";
+import { withSecret } from "../state-machine/auth/change.ts";
 import type { ImageState } from "../state-machine/image.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import { GROUP } from "./member-options.ts";
@@ -17,6 +18,8 @@ export interface Seed {
   readonly keyspace: Keyspace;
   /** After everything that the storage holds. */
   readonly position: Position;
+  /** Replaces the secret that signs login tokens. A new cluster needs it, because it may have lost their revocation. */
+  readonly secret?: string;
   /** Replaces these parts of the keyspace. All members become voters. */
   readonly state: Pick<ImageState, "members"> & Partial<ImageState>;
 }
@@ -58,7 +61,7 @@ export async function seedStorage(
     throw failure ?? diskFull(`not enough disk space in ${directory}; free some space and try again`, undefined);
 }
 
-async function write(storage: Storage, { engine, keyspace, position, state }: Seed): Promise<void> {
+async function write(storage: Storage, { engine, keyspace, position, state, secret }: Seed): Promise<void> {
   const voters = state.members.map(({ id }) => id).sort((a, b) => (a < b ? -1 : 1));
   const snapshot = { ...position, membership: { ...emptyMembership, voters } };
   // An engine raises the epoch of its saved state to that of the snapshot.
@@ -66,7 +69,9 @@ async function write(storage: Storage, { engine, keyspace, position, state }: Se
   const group = storage.group(GROUP);
   const writer = await group.beginSnapshot(snapshot);
   try {
-    for (const chunk of keyspace.freeze().chunks(CHUNK_BYTES, (old) => ({ ...old, ...state })))
+    for (const chunk of keyspace
+      .freeze()
+      .chunks(CHUNK_BYTES, (old) => ({ ...old, auth: withSecret(old.auth, secret ?? keyspace.auth.secret), ...state })))
       await writer.write(chunk);
   } catch (error) {
     await writer.abort();

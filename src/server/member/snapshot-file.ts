@@ -1,6 +1,6 @@
 /** The file that Maintenance.Snapshot streams: header, keyspace image, padding, SHA-256. See docs/internals/backup.md. */
 import { createHash, randomBytes } from "node:crypto";
-import { AuthOperation } from "../state-machine/auth/change.ts";
+import { withSecret } from "../state-machine/auth/change.ts";
 import type { ImageState } from "../state-machine/image.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import { ETCD_CLUSTER_VERSION } from "./version.ts";
@@ -83,15 +83,12 @@ export function* snapshotPieces(keyspace: Keyspace, savedAt: number): Generator<
 
 /** Omits what belongs to this cluster. With its token secret, any reader of the file could log in to it as root. */
 function portable({ auth }: ImageState): ImageState {
-  const changes = auth.changes.map((change) =>
-    change.operation === AuthOperation.enable ? { ...change, secret: randomBytes(32).toString("base64url") } : change,
-  );
   return {
     members: [],
     removedMembers: [],
     alarms: [],
     bootstrapId: 0n,
     requiredFormat: 1,
-    auth: { ...auth, changes },
+    auth: withSecret(auth, randomBytes(32).toString("base64url")),
   };
 }

@@ -40,6 +40,17 @@ export interface AuthChange {
   readonly rangeEnd?: ByteString;
 }
 
+/** The same users and roles with another secret, which ends every token that was issued before. */
+export function withSecret<State extends { readonly changes: readonly AuthChange[] }>(
+  state: State,
+  secret: string,
+): State {
+  const changes = state.changes.map((change) =>
+    change.operation === AuthOperation.enable ? { ...change, secret } : change,
+  );
+  return { ...state, changes };
+}
+
 export function writeAuthChange(w: Writer, change: AuthChange): void {
   const { operation, user = "", role = "", secret = "", access = Access.read, key = "", rangeEnd = "" } = change;
   w.byteString(rangeEnd);
