@@ -63,8 +63,9 @@ for (const name of ["etcd", "quorate"]) {
     client: string,
     peer: string,
     flags: Record<string, string>,
+    env: Record<string, string> = {},
   ): Promise<ServerProcess> => {
-    const server = new ServerProcess({ name });
+    const server = new ServerProcess({ name, env });
     t.after(() => server.remove());
     const health = await freeUrl();
     const words = Object.entries({
@@ -163,12 +164,13 @@ for (const name of ["etcd", "quorate"]) {
       const [url, peer] = [await freeTlsUrl(), await freeTlsUrl()];
       const files = Object.entries({ "cert-file": certFile, "key-file": member.keyFile, "trusted-ca-file": caFile });
       const flags = files.flatMap(([flag, path]) => [[flag, path] as const, [`peer-${flag}`, path] as const]);
-      await serve(t, url, peer, Object.fromEntries(flags));
+      const systemCas = { NODE_EXTRA_CA_CERTS: pki.ca.certFile, SSL_CERT_FILE: pki.ca.certFile };
+      await serve(t, url, peer, Object.fromEntries(flags), systemCas);
 
       const cases: Record<string, readonly [Issued, boolean]> = {
         "issued by the intermediate": [leaf([issuing]), true],
         "listed itself": [pinned, true],
-        "issued by the root in the member's chain file": [leaf([pki.ca]), false],
+        "issued by a root in the member's chain file and the system store": [leaf([pki.ca]), false],
         "issued by a listed certificate that is no CA": [leaf([pinned]), false],
         "for servers only": [leaf([issuing], "extendedKeyUsage=serverAuth"), false],
         "any usage": [leaf([issuing], ANY), true],
