@@ -3,6 +3,7 @@ import type { Stats } from "node:fs";
 import { type FileHandle, open, readFile, readlink, realpath, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { oneLine, usageError } from "./failure.ts";
+import { removeOnExit } from "./remove-on-exit.ts";
 
 /** As many as Linux follows. */
 const MOST_LINKS = 40;
@@ -33,6 +34,7 @@ export async function replaceFile(path: string, { write, verify, mode = 0o666 }:
   const file = await open(temporary, "wx", before === null ? mode : 0o600).catch((error: unknown) => {
     throw usageError(`${path} cannot be written: ${oneLine(error)}`);
   });
+  using _cleanup = removeOnExit(temporary);
   try {
     try {
       await write(file);

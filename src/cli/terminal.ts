@@ -1,5 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import { once } from "node:events";
+import { fstatSync, writeFileSync } from "node:fs";
 import { styleText } from "node:util";
 import { escapeControls } from "../shared/node/control-characters.ts";
 import { hexEscaped } from "./format/plain.ts";
@@ -25,14 +26,20 @@ export interface Terminal {
   readonly isErrTTY?: boolean;
 }
 
-/** The process's own streams. A reader that went away (`quorate get … | head`) ends the process quietly. */
+/**
+ * The process's own streams. A reader of standard output that went away (`quorate get … | head`) ends the process
+ * quietly. Without a reader of standard error the command continues, and its exit code tells the result.
+ */
 export function processTerminal(): Terminal {
-  const quietOnClosedPipe = (error: Error & { code?: string }): void => {
-    if (error.code === "EPIPE") process.exit(0);
+  process.stdout.on("error", (error: NodeJS.ErrnoException) => {
+    if (error.code === "EPIPE") process.exit();
     throw error;
-  };
-  process.stdout.on("error", quietOnClosedPipe);
-  process.stderr.on("error", quietOnClosedPipe);
+  });
+  process.stderr.on("error", (error: NodeJS.ErrnoException) => {
+    if (error.code !== "EPIPE") throw error;
+  });
+  // For a file, `process.stdout` ignores a short write, which is how a disk that fills up reports the last one.
+  const isFile = fstatSync(process.stdout.fd).isFile();
   const isTTY = process.stdout.isTTY === true && process.env["NO_COLOR"] === undefined;
   const isErrTTY = process.stderr.isTTY === true && process.env["TERM"] !== "dumb";
   return {
@@ -43,7 +50,8 @@ export function processTerminal(): Terminal {
     },
     stdinControl: processStdin,
     out: (text, colour) => {
-      if (isTTY && colour !== undefined)
+      if (isFile) writeFileSync(process.stdout.fd, text);
+      else if (isTTY && colour !== undefined)
         process.stdout.write(styleText(colour, displayable(text), { validateStream: false }));
       else process.stdout.write(process.stdout.isTTY === true ? displayable(text) : text);
     },

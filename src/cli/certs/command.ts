@@ -68,8 +68,9 @@ async function createCertificates(command: Command, terminal: Terminal): Promise
   }));
   if (storedCa === null) pairs.unshift({ path: caPath, ...issuer });
   else warnIgnored(terminal, command, ["--ca-days"], `because ${caPath}.crt exists`);
+  // Output to a closed pipe ends the process, so it comes after the last file.
+  for (const pair of pairs) await writePair(pair.path, pair);
   for (const pair of pairs) {
-    await writePair(pair.path, pair);
     terminal.out(`wrote ${escapeControls(pair.path)}.crt and .key, valid until ${expiryDate(pair.cert)}\n`);
   }
   const caExpiry = expiryDate(issuer.cert);

@@ -10,9 +10,11 @@ export function existingFiles(path: string): string[] {
   return [`${path}.crt`, `${path}.key`].filter((file) => existsSync(file));
 }
 
+/** Writes both files before it replaces either, so that a full disk leaves the old pair intact. */
 export async function writePair(path: string, { cert, key }: KeyPair): Promise<void> {
-  await replaceFile(`${path}.key`, { write: (file) => file.writeFile(key), mode: 0o600 });
-  await replaceFile(`${path}.crt`, { write: (file) => file.writeFile(cert), mode: 0o644 });
+  const replaceKey = (): Promise<void> =>
+    replaceFile(`${path}.key`, { write: (file) => file.writeFile(key), mode: 0o600 });
+  await replaceFile(`${path}.crt`, { write: (file) => file.writeFile(cert), mode: 0o644, verify: replaceKey });
 }
 
 /**
