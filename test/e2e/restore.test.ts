@@ -1,7 +1,7 @@
 /** What holds across `quorate backup` and `quorate restore`: fencing tokens, the state of each primitive, and users. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
@@ -51,12 +51,14 @@ test("fencing tokens grow across repeated restores of one format 1 backup, a res
   writeFileSync(file, `\ufeff${head}${end}\n\n`.replaceAll("\n", "\r\n"));
   let last = 5_000n + 10n ** 12n;
   const restoreInto = async (cluster: ClusterUnderTest): Promise<void> => {
-    assert.equal((await succeed(cluster, "restore", file)).stderr, "");
+    const { stderr } = await succeed(cluster, "restore", file);
+    assert.match(stderr, /^(quorate: warning: the file was saved by Quorate 0\.1.* --revision \d{16}\n)?$/);
+    assert.equal(stderr !== "", readFileSync(file, "utf8").includes('"format":1'));
     await cluster.member(0).end("SIGKILL");
     cluster.member(0).start();
     await cluster.ready();
     const token = await nextToken(cluster);
-    assert.ok(token > last && token < 2n ** 53n, `${token} after ${last}`);
+    assert.ok(token > last && token < 10n ** 14n, `${token} after ${last}`);
     last = token;
   };
   await restoreInto(await clusterFor(t));
@@ -200,7 +202,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
     await succeed(old, "backup", file);
     const { stderr } = await succeed(fresh, "restore", file);
     assert.equal(
-      /FENCING TOKENS MAY GO BACKWARDS.*--bump-revision \d{16} --mark-compacted/s.test(stderr),
+      /FENCING TOKENS MAY GO BACKWARDS.*--bump-revision \d{13,14} --mark-compacted/s.test(stderr),
       target !== "quorate",
     );
     assert.match(stderr, /blockIds\(\) will repeat/);
@@ -232,6 +234,9 @@ test("users, passwords and roles are restored, and only root can export them or 
   const ann = ["--user", "ann:hers"];
   assert.match((await succeed(old, "backup", file, ...ann)).stderr, /users and roles are not saved/);
   await succeed(old, "backup", file, "--user", "root:secret");
+  const downgrade = await run(old, "backup", file, ...ann);
+  assert.equal(downgrade.code, 1);
+  assert.match(downgrade.stderr, /has users and roles, which this user cannot read.*\.partial, and .* is unchanged/);
   assert.match((await succeed(fresh, "restore", file)).stdout, /; 2 users, 1 role\n/);
   assert.match((await run(fresh, "put", "k", "v", ...ann)).stderr, /permission denied/);
   assert.match((await run(fresh, "restore", file, ...ann)).stderr, /requires the root role; nothing was restored/);

@@ -37,8 +37,16 @@ export interface ClusterState {
   readonly roles: readonly SavedRole[];
 }
 
+/** How a backup was taken. */
+export interface Provenance {
+  /** The wall clock of the command, in ms. Missing before 0.2.0. */
+  readonly savedAt?: number;
+  /** Set if some of the cluster's data could not be read. */
+  readonly incomplete?: true;
+}
+
 /** Everything in a backup except its keys. */
-export interface BackupMetadata extends ClusterState {
+export interface BackupMetadata extends ClusterState, Provenance {
   readonly revision: number;
   /** Remaining seconds. A lease that expired during the backup is missing. */
   readonly leases: ReadonlyMap<LeaseId, number>;
@@ -58,8 +66,12 @@ export class BackupWriter {
     return this.#keys;
   }
 
-  head(revision: number, { bootstrapId, authEnabled, roles, users }: ClusterState): string {
-    const header = { quorate: "backup", format: FORMAT, revision, bootstrapId, authEnabled };
+  head(
+    revision: number,
+    { bootstrapId, authEnabled, roles, users }: ClusterState,
+    provenance: Provenance = {},
+  ): string {
+    const header = { quorate: "backup", format: FORMAT, revision, bootstrapId, authEnabled, ...provenance };
     return [header, ...roles, ...users].map((content) => this.#line(content)).join("");
   }
 
@@ -135,8 +147,17 @@ export async function* readBackup(
   return { ...header, ...tables };
 }
 
+/** Whether a backup has users or roles. Reads only up to its first key, and verifies nothing. */
+export async function savesUsers(lines: AsyncIterable<string>): Promise<boolean> {
+  for await (const line of lines) {
+    const content = parse(line.trim());
+    if (line.trim() !== "" && content["quorate"] !== "backup") return "role" in content || "user" in content;
+  }
+  return false;
+}
+
 type Fields = Readonly<Record<string, unknown>>;
-type Header = Pick<BackupMetadata, "revision" | "bootstrapId" | "authEnabled">;
+type Header = Pick<BackupMetadata, "revision" | "bootstrapId" | "authEnabled"> & Provenance;
 
 interface Tables {
   readonly leases: Map<LeaseId, number>;
@@ -144,7 +165,10 @@ interface Tables {
   readonly roles: SavedRole[];
 }
 
-function headerOf({ quorate, format, revision, bootstrapId, authEnabled }: Fields, name: string): Header {
+function headerOf(
+  { quorate, format, revision, bootstrapId, authEnabled, savedAt, incomplete }: Fields,
+  name: string,
+): Header {
   if (quorate !== "backup")
     throw usageError(
       `${name} is not a Quorate backup: its first line is not the header; use the unedited output of quorate backup`,
@@ -157,6 +181,8 @@ function headerOf({ quorate, format, revision, bootstrapId, authEnabled }: Field
     revision,
     bootstrapId: typeof bootstrapId === "string" ? bootstrapId : null,
     authEnabled: authEnabled === true,
+    ...(isCount(savedAt) && { savedAt }),
+    ...(incomplete === true && { incomplete }),
   };
 }
 

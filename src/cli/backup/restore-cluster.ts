@@ -10,7 +10,7 @@ import { hexId } from "../format/table.ts";
 import { type Admin, nullOn } from "./admin.ts";
 import { type BackupMetadata, counted, type SavedKey } from "./format.ts";
 import { restore } from "./restore.ts";
-import { defaultRevision, raiseRevision } from "./revision.ts";
+import { defaultRevision, LONG_REVISION, microseconds, olderRestoreWarning, raiseRevision } from "./revision.ts";
 import { restoreUsers } from "./users.ts";
 
 const MEMBER_LIST_ATTEMPTS = 10;
@@ -64,17 +64,27 @@ async function chooseRevision(
   backup: BackupMetadata,
   { merge, revision }: RestoreFlags,
 ): Promise<number> {
-  if (revision === undefined)
-    return merge === true && (await isSourceOf(target, backup)) ? 0 : defaultRevision(backup.revision, Date.now());
+  if (revision === undefined) return await automaticRevision(target, backup, merge === true);
   if (revision === 0 || revision > backup.revision) return revision;
   throw usageError(`--revision is ${revision}, but the backup is at revision ${backup.revision}: use a higher number`);
 }
 
-/** The cluster that the backup came from has issued all tokens itself, so a merge need not interrupt its watches. */
-async function isSourceOf({ client, store }: Target, backup: BackupMetadata): Promise<boolean> {
+async function automaticRevision(target: Target, backup: BackupMetadata, merge: boolean): Promise<number> {
+  const { revision: current } = await Kv.on(target.store).if().commit();
+  // The cluster that the backup came from has issued all tokens itself, so a merge need not interrupt its watches.
+  if (merge && current >= backup.revision && (await isSourceOf(target, backup))) return 0;
+  const now = Date.now();
+  const revision = defaultRevision(backup, now);
+  // The target proves an earlier restore to 16 digits. Other clusters may have had a later one.
+  if (current >= LONG_REVISION) return Math.max(revision, microseconds(now));
+  if (backup.savedAt === undefined && revision < LONG_REVISION)
+    target.warn(olderRestoreWarning(`repeat this restore with --merge --revision ${microseconds(now)}`));
+  return revision;
+}
+
+async function isSourceOf({ client }: Target, backup: BackupMetadata): Promise<boolean> {
   const state = await nullOn(client.call(exportState, {}), GrpcStatus.unimplemented, GrpcStatus.permissionDenied);
-  if (state?.bootstrapId.toString(16) !== backup.bootstrapId) return false;
-  return (await Kv.on(store).if().commit()).revision >= backup.revision;
+  return state?.bootstrapId.toString(16) === backup.bootstrapId;
 }
 
 /** A member that has not run yet may still have an older cluster's directory, which has no bootstrap ID if it is old enough. */

@@ -8,7 +8,6 @@ import { branchKey, encodeBranch } from "../../client/transactions/store/layout.
 import { StoreParticipant } from "../../client/transactions/store/store-participant.ts";
 import type { SavedKey } from "./format.ts";
 import { restore } from "./restore.ts";
-import { defaultRevision } from "./revision.ts";
 
 async function* saved(...names: string[]): AsyncGenerator<SavedKey> {
   for (const name of names) yield { key: name, value: "old", version: 1, createRevision: 2, lease: 0n };
@@ -82,16 +81,4 @@ test("a prepared transaction commits its leased write after a restore", async ()
   assert.equal((await world.play(Kv.on(store).get("k")))?.value, "v");
   await world.pass(62_000);
   assert.equal(await world.play(Kv.on(store).get("k")), null);
-});
-
-test("the default revision follows the clock, and an implausible clock is refused", () => {
-  const now = Date.UTC(2030, 0);
-  const first = defaultRevision(200, now);
-  assert.equal(defaultRevision(200, now + 1_000), first + 1e6);
-  for (const [revision, clock] of [
-    [200, 60_000],
-    [first + 5, now],
-    [200, Date.UTC(2300, 0)],
-  ] as const)
-    assert.throws(() => defaultRevision(revision, clock), { code: "USAGE", message: /pass --revision/ });
 });

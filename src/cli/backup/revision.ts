@@ -10,20 +10,55 @@ import { type Admin, hasStatus } from "./admin.ts";
 
 /** A clock before this date has not been set. */
 const EARLIEST_MS = Date.UTC(2025, 0);
+/** From here on, clients that print numbers with 14 digits, such as Lua's cjson, round revisions. */
+export const LONG_REVISION = 1e14;
+/** Changing these two could make tokens go backwards. `clockRevision` stays below `LONG_REVISION` until 2055. */
+const ORIGIN_MS = Date.UTC(2024, 0);
+const REVISIONS_PER_MS = 100;
+/** For the writes that followed the file, where the clock leaves no margin. */
+const MAX_MARGIN = 1e9;
 const ATTEMPTS = 3;
 const RETRY_MS = 500;
 
+/** What a backup or snapshot tells about the revisions of its cluster. */
+export interface SavedRevision {
+  readonly revision: number;
+  /** In ms. */
+  readonly savedAt?: number | undefined;
+}
+
 /**
- * The time in microseconds. No cluster averages a million revisions a second, so none overtakes the clock. A fixed
- * increment would not do: a second restore of the same backup would repeat the tokens of the first.
+ * A revision above those of all earlier clusters. It follows the clock, because with a fixed increment a second restore
+ * of the same file would repeat the tokens of the first. For one file it only grows with `nowMs`. See
+ * docs/internals/backup.md.
  * @throws QuorateError USAGE if the clock is evidently wrong
  */
-export function defaultRevision(backupRevision: number, nowMs: number, flag = "--revision"): number {
-  const revision = nowMs * 1_000;
-  if (nowMs >= EARLIEST_MS && revision > backupRevision && revision <= MAX_BUMPED_REVISION) return revision;
+export function defaultRevision(saved: SavedRevision, nowMs: number, flag = "--revision"): number {
+  const revision = saved.revision >= LONG_REVISION ? microseconds(nowMs) : clockRevision(nowMs) + offsetOf(saved);
+  if (nowMs >= EARLIEST_MS && microseconds(nowMs) <= MAX_BUMPED_REVISION && revision > saved.revision) return revision;
   throw usageError(
-    `cannot derive a safe revision from the clock (${new Date(nowMs).toISOString()}) for a backup at revision ${backupRevision}: correct the clock, or pass ${flag} with a number above every fencing token issued so far`,
+    `cannot derive a safe revision from the clock (${new Date(nowMs).toISOString()}) for a backup at revision ${saved.revision}: correct the clock, or pass ${flag} with a number above every fencing token issued so far`,
   );
+}
+
+/** The revision to which Quorate 0.1 restores. */
+export function microseconds(nowMs: number): number {
+  return nowMs * 1_000;
+}
+
+/** For a short revision from a file that Quorate 0.1 wrote, and may therefore have restored. */
+export function olderRestoreWarning(remedy: string): string {
+  return `the file was saved by Quorate 0.1. If that version has restored this cluster since, it issued 16-digit fencing tokens, and the new ones are lower: in that case ${remedy}`;
+}
+
+function clockRevision(nowMs: number): number {
+  return (nowMs - ORIGIN_MS) * REVISIONS_PER_MS;
+}
+
+/** Above 0 only for a cluster that was ahead of the clock, as after a manual bump. */
+function offsetOf({ revision, savedAt = EARLIEST_MS }: SavedRevision): number {
+  const lead = Math.max(0, revision + 1 - clockRevision(Math.max(savedAt, EARLIEST_MS)));
+  return lead + Math.min(lead, MAX_MARGIN);
 }
 
 /**

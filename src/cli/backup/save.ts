@@ -67,7 +67,7 @@ export function keyspaceSource(keyspace: Keyspace): Source {
   };
 }
 
-export async function save(path: string, source: Source): Promise<Saved> {
+export async function save(path: string, source: Source, incomplete = false): Promise<Saved> {
   const { revision, state } = source;
   const writer = new BackupWriter();
   let leased = 0;
@@ -76,7 +76,7 @@ export async function save(path: string, source: Source): Promise<Saved> {
     mode: 0o600,
     async write(file) {
       const leases = new Set<LeaseId>();
-      let text = writer.head(revision, state);
+      let text = writer.head(revision, state, { savedAt: Date.now(), ...(incomplete && { incomplete }) });
       for await (const saved of source.keys()) {
         if (saved.lease !== 0n) leased++;
         for (const id of leasesOf(saved)) leases.add(id);

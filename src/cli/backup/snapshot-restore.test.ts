@@ -55,7 +55,7 @@ test("a single member's revision follows the clock; the members of a larger clus
   let now = Date.UTC(2040, 0);
   t.mock.method(Date, "now", () => ++now);
   const [first, second] = [await restore(fixture), await restore(fixture)];
-  assert.ok(first.revision > Date.UTC(2040, 0) * 1_000 && second.revision > first.revision);
+  assert.ok(first.revision > 5e13 && second.revision > first.revision && second.revision < 1e14);
   assert.notEqual(first.clusterId, second.clusterId);
 
   const initialCluster = ["a", "b"].map((name) => ({ name, peerUrls: urlsOf(name) }));
@@ -63,7 +63,9 @@ test("a single member's revision follows the clock; the members of a larger clus
   const a = await restore(fixture, { initialCluster, warn: (text) => warnings.push(text) });
   const b = await restore(fixture, { initialCluster: initialCluster.toReversed(), name: "b" });
   assert.deepEqual([a.clusterId, a.revision], [b.clusterId, b.revision]);
-  const bumpRevision = Number(/--bump-revision (\d+)/.exec(warnings.join())?.[1]);
+  const [afterRelease = 0, bumpRevision] = warnings.map((text) => Number(/--bump-revision (\d+)/.exec(text)?.[1]));
+  assert.match(warnings[0] ?? "", /saved by Quorate 0\.1/);
+  assert.ok(afterRelease > Date.UTC(2040, 0) * 1_000);
   const advised = await restore(fixture, { initialCluster, bumpRevision });
   assert.ok(advised.revision > second.revision);
   const otherFile = await restore(edited("world", "WORLD"), { initialCluster, skipHashCheck: true });

@@ -22,12 +22,13 @@ import { ownCommand } from "../../server/state-machine/command.ts";
 import { MAX_BUMPED_REVISION } from "../../server/state-machine/mvcc.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
 import { oneLine, usageError } from "../failure.ts";
-import { defaultRevision } from "./revision.ts";
+import { incompleteWarning } from "./incomplete.ts";
+import { defaultRevision, LONG_REVISION, microseconds, olderRestoreWarning } from "./revision.ts";
 import { loadSnapshot, type SnapshotFile, verifySnapshot } from "./snapshot-reader.ts";
 
 export interface SnapshotRestoreOptions extends Omit<IdentifyOptions, "initialClusterState"> {
   readonly skipHashCheck?: boolean;
-  /** Added to the snapshot's revision. Default: enough to reach the time in microseconds. */
+  /** Added to the snapshot's revision. Default: enough to reach `defaultRevision`. */
   readonly bumpRevision?: number | undefined;
   readonly warn: (message: string) => void;
 }
@@ -52,6 +53,7 @@ export async function restoreSnapshot(path: string, options: SnapshotRestoreOpti
   const cluster = newCluster(initialCluster, name, initialAdvertisePeerUrls, initialClusterToken, engine);
   await requireEmpty(environment.disk, dataDir);
   const file = await verifySnapshot(path, { skipHashCheck });
+  if (file.incomplete === true) options.warn(incompleteWarning(path));
   const revision = chooseRevision(file, options);
   const keyspace = await loadSnapshot(file);
   if (revision > keyspace.revision) {
@@ -71,18 +73,9 @@ export async function restoreSnapshot(path: string, options: SnapshotRestoreOpti
   return { ...cluster, clusterId, revision, keys: keyspace.keyCount };
 }
 
-function chooseRevision(file: SnapshotFile, { bumpRevision, initialCluster, warn }: SnapshotRestoreOptions): number {
-  if (bumpRevision === undefined) {
-    const flag = "--mark-compacted and --bump-revision";
-    if (initialCluster.length === 1) return defaultRevision(file.revision, Math.max(Date.now(), file.savedAt), flag);
-    // Members are restored separately, so their clocks would give different revisions.
-    const revision = defaultRevision(file.revision, file.savedAt, flag);
-    const bump = Math.max(revision, Date.now() * 1_000) - file.revision;
-    warn(
-      `if the cluster was already restored after ${new Date(file.savedAt).toISOString()}, fencing tokens can repeat: in that case restore every member with --bump-revision ${bump} --mark-compacted`,
-    );
-    return revision;
-  }
+function chooseRevision(file: SnapshotFile, options: SnapshotRestoreOptions): number {
+  const { bumpRevision, warn } = options;
+  if (bumpRevision === undefined) return automaticRevision(file, options);
   const limit = Math.max(0, MAX_BUMPED_REVISION - file.revision);
   if (bumpRevision > limit)
     throw usageError(
@@ -91,6 +84,22 @@ function chooseRevision(file: SnapshotFile, { bumpRevision, initialCluster, warn
   if (bumpRevision === 0)
     warn("with --bump-revision 0, revisions and fencing tokens issued after the snapshot will repeat");
   return file.revision + bumpRevision;
+}
+
+function automaticRevision(file: SnapshotFile, { initialCluster, warn }: SnapshotRestoreOptions): number {
+  const flag = "--mark-compacted and --bump-revision";
+  const now = Math.max(Date.now(), file.savedAt);
+  const remedy = (revision: number): string =>
+    `restore every member with --bump-revision ${revision - file.revision} --mark-compacted`;
+  const current = defaultRevision(file, now, flag);
+  if (file.writer === undefined && current < LONG_REVISION) warn(olderRestoreWarning(remedy(microseconds(now))));
+  if (initialCluster.length === 1) return current;
+  // Members are restored separately, so their clocks would give different revisions.
+  const revision = defaultRevision(file, file.savedAt, flag);
+  warn(
+    `if the cluster was already restored after ${new Date(file.savedAt).toISOString()}, or has had over ${revision - file.revision} writes since, fencing tokens can repeat: in that case ${remedy(current)}`,
+  );
+  return revision;
 }
 
 /**

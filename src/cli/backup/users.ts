@@ -19,6 +19,9 @@ export function clusterStateOf({ bootstrapId, authEnabled, users, roles }: Expor
   };
 }
 
+/** The result of `readClusterState` for a user without the root role. */
+export const UNREADABLE_USERS: ClusterState = { bootstrapId: null, authEnabled: true, users: [], roles: [] };
+
 export async function readClusterState(admin: Admin): Promise<ClusterState> {
   try {
     const exported = await nullOn(admin.client.call(exportState, {}), GrpcStatus.unimplemented);
@@ -26,7 +29,7 @@ export async function readClusterState(admin: Admin): Promise<ClusterState> {
   } catch (error) {
     if (!hasStatus(error, GrpcStatus.permissionDenied)) throw error;
     admin.warn("users and roles are not saved: run the backup as a user with the root role");
-    return { bootstrapId: null, authEnabled: true, users: [], roles: [] };
+    return UNREADABLE_USERS;
   }
 }
 

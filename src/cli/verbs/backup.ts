@@ -3,16 +3,15 @@ import { createReadStream } from "node:fs";
 import { stat } from "node:fs/promises";
 import type { Command } from "commander";
 import type { Store } from "../../client/connection/store.ts";
-import { hasCode } from "../../client/kv/wait.ts";
-import type { Keyspace } from "../../server/state-machine/keyspace.ts";
 import { MAX_BUMPED_REVISION } from "../../server/state-machine/mvcc.ts";
 import { readLines } from "../../shared/node/text-reader.ts";
 import type { Admin } from "../backup/admin.ts";
-import { counted, readBackup, verifyBackup } from "../backup/format.ts";
+import { counted, readBackup, savesUsers, verifyBackup } from "../backup/format.ts";
+import { incompleteWarning, type Shortfall, saveUnlessIncomplete } from "../backup/incomplete.ts";
+import { readOffline } from "../backup/offline.ts";
 import type { RestoreFlags } from "../backup/restore-cluster.ts";
 import type { Source } from "../backup/save.ts";
 import { addClientOptions, type Surroundings, surroundingsOf, withClient, withQuorate } from "../client-options.ts";
-import { dataDirOf, timeoutOf, valueOf } from "../client-settings.ts";
 import { oneLine, usageError } from "../failure.ts";
 import { table } from "../format/table.ts";
 import type { Terminal } from "../terminal.ts";
@@ -38,24 +37,26 @@ export function addBackup(program: Command, terminal: Terminal): void {
   addClientOptions(command).action(async (file: string) => {
     const surroundings = surroundingsOf(terminal, command);
     const { clusterSource, keyspaceSource, save } = await import("../backup/save.ts");
-    const { readClusterState } = await import("../backup/users.ts");
-    const saveFrom = async (source: Source): Promise<void> => {
-      const saved = await save(file, source);
+    const { readClusterState, UNREADABLE_USERS } = await import("../backup/users.ts");
+    const saveFrom = async (source: Source, shortfall: Shortfall | null): Promise<void> => {
+      const saved = await saveUnlessIncomplete(file, shortfall, (to) => save(to, source, shortfall !== null));
       report(
         surroundings,
         saved,
         `saved ${counted(saved.keys)} at revision ${saved.revision}, including ${saved.leased} on leases`,
       );
     };
-    const dataDir = dataDirOf(command);
-    if (dataDir !== null) {
-      const { hasHost } = await import("../client/data-dir.ts");
-      const isOnline = await hasHost(dataDir, timeoutOf(valueOf(command, terminal, "commandTimeout")));
-      if (!isOnline) return await saveFrom(keyspaceSource(await readKeyspace(terminal, dataDir)));
-    }
-    await withCluster(terminal, command, async (cluster) =>
-      saveFrom(await clusterSource(cluster.store, await readClusterState(cluster))),
-    );
+    const offline = await readOffline(terminal, command);
+    if (offline !== null) return await saveFrom(keyspaceSource(offline.keyspace), offline.shortfall);
+    await withCluster(terminal, command, async (cluster) => {
+      const state = await readClusterState(cluster);
+      const losesUsers = state === UNREADABLE_USERS && (await hasUsers(file));
+      const shortfall = {
+        problem: `${file} has users and roles, which this user cannot read`,
+        remedy: "Run the backup as a user with the root role, or choose another file",
+      };
+      await saveFrom(await clusterSource(cluster.store, state), losesUsers ? shortfall : null);
+    });
   });
 }
 
@@ -66,7 +67,7 @@ export function addRestore(program: Command, terminal: Terminal): void {
     .option("--merge", "restore into a cluster that has keys; saved keys without a lease overwrite existing ones")
     .option(
       "--revision <number>",
-      "raise the revision to this number; 0 leaves it unchanged (default: the time in microseconds)",
+      "raise the revision to this number; 0 leaves it unchanged (default: derived from the clock)",
       wholeNumber(0, MAX_BUMPED_REVISION),
     )
     .option("--users", "restore users, roles and authentication (default, except with --merge)")
@@ -81,6 +82,7 @@ export function addRestore(program: Command, terminal: Terminal): void {
     const backup = await verifyBackup(linesOf(file), file);
     const { restoreCluster } = await import("../backup/restore-cluster.ts");
     await withCluster(terminal, command, async (cluster) => {
+      if (backup.incomplete) cluster.warn(incompleteWarning(file));
       const restored = await restoreCluster(cluster, backup, readBackup(linesOf(file), file), flags);
       report(surroundings, restored, `restored ${counted(restored.keys)}`);
     });
@@ -116,16 +118,14 @@ function report(
   });
 }
 
-async function readKeyspace(terminal: Terminal, directory: string): Promise<Keyspace> {
-  const { raiseHeapLimit } = await import("../serve/heap.ts");
-  raiseHeapLimit();
-  const { nodeEnvironment } = await import("../../shared/node/environment.ts");
-  const { readDataDirectory } = await import("../../server/member/read-data-directory.ts");
-  const { keyspace, findings } = await readDataDirectory(nodeEnvironment(), directory).catch((error: unknown) => {
-    throw hasCode(error, "DATA_DIR") ? usageError(`--data-dir: ${oneLine(error)}`) : error;
-  });
-  for (const finding of findings) terminal.err(`quorate: ${directory}: ${finding}\n`);
-  return keyspace;
+/** Whether replacing `path` would lose a backup's users and roles. */
+async function hasUsers(path: string): Promise<boolean> {
+  try {
+    return await savesUsers(linesOf(path));
+  } catch {
+    // It is missing, or it is not a backup.
+    return false;
+  }
 }
 
 async function* linesOf(path: string): AsyncGenerator<string, void, undefined> {

@@ -2,16 +2,16 @@
 import { type Command, Option } from "commander";
 import { bodyBytes } from "../../server/member/snapshot-file.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
-import { snapshot } from "../../shared/wire/methods.ts";
 import { counted } from "../backup/format.ts";
+import { incompleteWarning, saveUnlessIncomplete } from "../backup/incomplete.ts";
+import { readOffline } from "../backup/offline.ts";
 import { type SnapshotFile, verifySnapshot } from "../backup/snapshot-reader.ts";
 import { addClientOptions, type Output, surroundingsOf, withClient } from "../client-options.ts";
 import { valueOf } from "../client-settings.ts";
 import { usageError } from "../failure.ts";
 import { hexId, plainRows, table } from "../format/table.ts";
-import { replaceFile } from "../replace-file.ts";
 import type { Setting } from "../serve/sources.ts";
-import type { Terminal } from "../terminal.ts";
+import { type Terminal, warn } from "../terminal.ts";
 import { wholeNumber } from "../words.ts";
 import { sizeText } from "./endpoint.ts";
 import { example } from "./example.ts";
@@ -46,25 +46,27 @@ export function addSnapshot(program: Command, terminal: Terminal): void {
 function addSave(group: Command, terminal: Terminal): void {
   const command = group
     .command("save")
-    .argument("<file>", "output file, replaced atomically after its checksum is verified");
-  example(command, "Download a snapshot from the first reachable endpoint. Works without a quorum.", [
-    "quorate snapshot save /var/backups/quorate.db",
-  ]);
-  addClientOptions(command).action((path: string) =>
-    withClient(terminal, command, ({ client, print }) =>
-      client.download(snapshot, {}, async (responses) => {
-        const saved = Promise.withResolvers<SnapshotFile>();
-        await replaceFile(path, {
-          mode: 0o600,
-          write: async (file) => {
-            for await (const { blob } of responses) await file.writeFile(blob);
-          },
-          verify: async (temporary) => saved.resolve(await verifySnapshot(temporary, { name: "the download" })),
-        });
-        print({ ...statusOutput(await saved.promise), plain: () => byteStringOfText(`Snapshot saved at ${path}\n`) });
-      }),
-    ),
+    .argument("<file>", "output file, replaced atomically after its checksum is verified")
+    .option("--data-dir <path>", "save a shared data directory, or that of a stopped member (after quorum loss)");
+  example(
+    command,
+    "Download a snapshot from the first reachable endpoint, or read it from a stopped member's directory. Without a quorum, password logins fail: use --data-dir.",
+    [
+      "quorate snapshot save /var/backups/quorate.db",
+      "quorate snapshot save --data-dir /var/lib/quorate /var/backups/survivor.db",
+    ],
   );
+  addClientOptions(command).action(async (path: string) => {
+    const { print } = surroundingsOf(terminal, command);
+    const report = (saved: SnapshotFile): void =>
+      print({ ...statusOutput(saved), plain: () => byteStringOfText(`Snapshot saved at ${path}\n`) });
+    const { downloadSnapshot, saveKeyspace } = await import("../backup/snapshot-save.ts");
+    const offline = await readOffline(terminal, command);
+    if (offline === null)
+      return await withClient(terminal, command, async ({ client }) => report(await downloadSnapshot(client, path)));
+    const { keyspace, shortfall } = offline;
+    report(await saveUnlessIncomplete(path, shortfall, (to) => saveKeyspace(keyspace, to, shortfall !== null)));
+  });
 }
 
 function addStatus(group: Command, terminal: Terminal): void {
@@ -76,9 +78,12 @@ function addStatus(group: Command, terminal: Terminal): void {
     "quorate snapshot status /var/backups/quorate.db -w table",
   ]);
   command.action(async (path: string) => {
-    if (valueOf(command, terminal, "writeOut").text === "fields")
-      terminal.out(statusOutput(await verifySnapshot(path)).fields);
-    else surroundingsOf(terminal, command).print(statusOutput(await verifySnapshot(path)));
+    const isFields = valueOf(command, terminal, "writeOut").text === "fields";
+    const surroundings = isFields ? null : surroundingsOf(terminal, command);
+    const file = await verifySnapshot(path);
+    if (file.incomplete === true) warn(terminal, incompleteWarning(path));
+    if (surroundings === null) terminal.out(statusOutput(file).fields);
+    else surroundings.print(statusOutput(file));
   });
 }
 
@@ -109,7 +114,7 @@ function addRestore(group: Command, terminal: Terminal): void {
   }
   command.option(
     "--bump-revision <number>",
-    "add this to the revision; 0 keeps the revision and the history (default: raise it to the time in microseconds)",
+    "add this to the revision; 0 keeps the revision and the history (default: raise it to a number derived from the clock)",
     wholeNumber(0),
   );
   addSwitch(command, "mark-compacted", "compact up to the raised revision; required with --bump-revision above 0");
@@ -124,10 +129,9 @@ function addRestore(group: Command, terminal: Terminal): void {
   );
   command.action(
     async (path: string, { bumpRevision, markCompacted = false, skipHashCheck = false, walDir }: RestoreFlags) => {
-      const warn = (message: string): void => terminal.err(`quorate: warning: ${message}\n`);
       if (bumpRevision !== undefined && bumpRevision > 0 !== markCompacted)
         throw usageError(`--bump-revision is ${bumpRevision}: ${markCompacted ? "remove" : "add"} --mark-compacted`);
-      if (walDir) warn(`--wal-dir ${JSON.stringify(walDir)} is ignored: the log is in the data directory`);
+      if (walDir) warn(terminal, `--wal-dir ${JSON.stringify(walDir)} is ignored: the log is in the data directory`);
       const config = (await import("../serve/config.ts")).serveConfig(settings);
       (await import("../serve/heap.ts")).raiseHeapLimit();
       const { restoreSnapshot } = await import("../backup/snapshot-restore.ts");
@@ -135,7 +139,7 @@ function addRestore(group: Command, terminal: Terminal): void {
         ...config,
         bumpRevision,
         skipHashCheck,
-        warn,
+        warn: (message) => warn(terminal, message),
       });
       for (const { id, peerUrls } of members) terminal.out(`added member ${hexId(id)} at ${peerUrls.join(",")}\n`);
       terminal.out(

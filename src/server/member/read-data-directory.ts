@@ -12,6 +12,11 @@ export interface DataDirectory {
   readonly keyspace: Keyspace;
   /** What was damaged or missing, for people; empty if all was well. */
   readonly findings: readonly string[];
+  /**
+   * Why `keyspace` may lack acknowledged writes: the member has lost some, or it has not caught up with the entry that
+   * added it. A torn tail is not a loss.
+   */
+  readonly loss: "damaged" | "not joined" | null;
 }
 
 /**
@@ -22,8 +27,16 @@ export interface DataDirectory {
 export async function readDataDirectory(environment: Environment, path: string): Promise<DataDirectory> {
   const directory = await readDirectory(environment, path, GROUP);
   try {
-    const { keyspace } = await replayLog(environment.clock, directory, directory.recovered);
-    return { keyspace, findings: directory.recovered.findings };
+    const { identity, recovered } = directory;
+    const { keyspace, skipped } = await replayLog(environment.clock, directory, recovered);
+    const { members } = keyspace;
+    const hasJoined = members.get(identity.memberId) !== null || members.wasRemoved(identity.memberId);
+    const gap = skipped === 0 ? [] : [`ignored ${skipped} unconfirmed entries after a gap in the log`];
+    return {
+      keyspace,
+      findings: [...recovered.findings, ...gap],
+      loss: recovered.untrusted ? "damaged" : hasJoined ? null : "not joined",
+    };
   } finally {
     await directory.close();
   }
@@ -62,6 +75,6 @@ export async function replayLog(
   );
   const usable = gap < 0 ? entries : entries.slice(0, gap);
   applier.committed(usable);
-  while (applier.run());
+  while (applier.run()) applier.sweep(Number.POSITIVE_INFINITY);
   return { keyspace: applier.keyspace, skipped: entries.length - usable.length };
 }

@@ -3,7 +3,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { withSecret } from "../state-machine/auth/change.ts";
 import type { ImageState } from "../state-machine/image.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
-import { ETCD_CLUSTER_VERSION } from "./version.ts";
+import { ETCD_CLUSTER_VERSION, QUORATE_VERSION } from "./version.ts";
 
 /** etcd's clients accept a download only if it is a multiple of this size, plus the digest. The header fills one sector. */
 export const SECTOR_BYTES = 512;
@@ -21,6 +21,10 @@ export interface SnapshotHeader {
   readonly revision: number;
   readonly keys: number;
   readonly imageBytes: number;
+  /** The Quorate version that encoded the file. Missing before 0.2.0. */
+  readonly writer?: string;
+  /** Set if the file was read from a directory that lacks acknowledged writes. */
+  readonly incomplete?: true;
 }
 
 export interface SnapshotPiece {
@@ -39,7 +43,11 @@ export function bodyBytes(imageBytes: number): number {
  * Encodes the keyspace as it is at the first `next`. A first pass measures the size, and yields null after each slice.
  * @throws QuorateError IMAGE_OVERTAKEN, from `next`
  */
-export function* snapshotPieces(keyspace: Keyspace, savedAt: number): Generator<SnapshotPiece | null, void, undefined> {
+export function* snapshotPieces(
+  keyspace: Keyspace,
+  savedAt: number,
+  incomplete = false,
+): Generator<SnapshotPiece | null, void, undefined> {
   const { revision, keyCount: keys } = keyspace;
   const image = keyspace.freeze();
   let imageBytes = 0;
@@ -55,6 +63,8 @@ export function* snapshotPieces(keyspace: Keyspace, savedAt: number): Generator<
     revision,
     keys,
     imageBytes,
+    writer: QUORATE_VERSION,
+    ...(incomplete && { incomplete }),
   };
   const hash = createHash("sha256");
   const piece = Buffer.alloc(PIECE_BYTES);

@@ -1,4 +1,5 @@
 /** etcdserverpb.Maintenance/Snapshot: streams this member's state, no faster than the client reads. Needs no quorum. */
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import { SnapshotRequestSchema, SnapshotResponseSchema } from "../../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";
 import type { Keyspace } from "../../state-machine/keyspace.ts";
@@ -32,9 +33,15 @@ async function send(
   call: StreamCall,
 ): Promise<void> {
   // With a quorum the snapshot has every acknowledged write. Without one, the local state is the best there is.
-  if (view.hasLeader) await linearize(replica).catch(() => undefined);
+  const isCurrent =
+    view.hasLeader &&
+    (await linearize(replica).then(
+      () => true,
+      () => false,
+    ));
   // The first check may have used outdated roles.
   access.check(PATH, null, call);
+  if (!isCurrent && replica.status().engine.untrusted) throw lostData();
   const keyspace = (await unconfirmedState?.()) ?? replica.keyspace;
   // A member that is still joining must not pass off its partial state as a backup.
   if (keyspace.members.get(replica.memberId) === null) throw etcdErrors.noLeader();
@@ -50,6 +57,13 @@ async function send(
     });
   }
   call.end();
+}
+
+/** UNAVAILABLE, so that clients try their next endpoint. */
+function lostData(): QuorateError {
+  const message =
+    "this member has lost data that no leader has restored yet: use another member, or stop all members and run quorate repair DIR... --output NEW_DIR";
+  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, message);
 }
 
 function encodePiece({ blob, remaining }: SnapshotPiece): Uint8Array {

@@ -1,0 +1,43 @@
+/** Writes a snapshot file from a running member or from a keyspace. */
+import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { snapshotPieces } from "../../server/member/snapshot-file.ts";
+import type { Keyspace } from "../../server/state-machine/keyspace.ts";
+import { snapshot } from "../../shared/wire/methods.ts";
+import type { ClusterClient } from "../client/client.ts";
+import { callError, oneLine } from "../failure.ts";
+import { replaceFile } from "../replace-file.ts";
+import { type SnapshotFile, verifySnapshot } from "./snapshot-reader.ts";
+
+type Piece = { readonly blob: Uint8Array } | null;
+
+export async function downloadSnapshot(client: ClusterClient, path: string): Promise<SnapshotFile> {
+  const saved = Promise.withResolvers<SnapshotFile>();
+  try {
+    await client.download(snapshot, {}, async (responses) => saved.resolve(await write(path, responses)));
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error;
+    if (error.status !== GrpcStatus.unavailable && error.status !== GrpcStatus.deadlineExceeded) throw error;
+    throw callError(
+      `${oneLine(error)}. If the cluster has lost its quorum, stop the member and run quorate snapshot save --data-dir DIR ${path}`,
+      error.status,
+      error,
+    );
+  }
+  return await saved.promise;
+}
+
+export function saveKeyspace(keyspace: Keyspace, path: string, incomplete: boolean): Promise<SnapshotFile> {
+  return write(path, snapshotPieces(keyspace, Date.now(), incomplete));
+}
+
+async function write(path: string, pieces: AsyncIterable<Piece> | Iterable<Piece>): Promise<SnapshotFile> {
+  const saved = Promise.withResolvers<SnapshotFile>();
+  await replaceFile(path, {
+    mode: 0o600,
+    write: async (file) => {
+      for await (const piece of pieces) if (piece !== null) await file.writeFile(piece.blob);
+    },
+    verify: async (temporary) => saved.resolve(await verifySnapshot(temporary, { name: "the new snapshot" })),
+  });
+  return await saved.promise;
+}
