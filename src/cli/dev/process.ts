@@ -1,7 +1,8 @@
 /** A member of `quorate dev` as a child process, with its output in a log file. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readSync, renameSync, statSync } from "node:fs";
-import { heapOptions, MALLOC_DEFAULTS } from "../serve/heap.ts";
+import { fitDataLimits } from "../../server/member/memory-budget.ts";
+import { heapOptions, MALLOC_DEFAULTS, memoryShare } from "../serve/heap.ts";
 import { type MemberPlan, serveWords } from "./layout.ts";
 import { asReport, stopAll } from "./reports.ts";
 import type { MemberEvents, MemberHandle } from "./supervisor.ts";
@@ -22,7 +23,15 @@ export function launchMember(plan: MemberPlan, settings: LaunchSettings, events:
   putOldLogAside(plan.logFile);
   const log = openSync(plan.logFile, "a");
   const logStart = statSync(plan.logFile).size;
-  const words = [...heapOptions(settings.plans.length), settings.script, ...serveWords(plan, settings.plans, settings)];
+  const { plans } = settings;
+  const { quotaBackendBytes, historyBudgetBytes } = fitDataLimits({}, memoryShare(plans.length));
+  const words = [
+    ...heapOptions(plans.length),
+    settings.script,
+    ...serveWords(plan, plans, settings),
+    `--quota-backend-bytes=${quotaBackendBytes}`,
+    `--history-budget-bytes=${historyBudgetBytes}`,
+  ];
   const child = spawn(process.execPath, words, {
     // A process group of its own: Ctrl-C at the terminal reaches only us, and we stop the members in good order.
     detached: true,

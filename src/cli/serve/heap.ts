@@ -5,7 +5,7 @@
  */
 import { availableParallelism, totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
-import { cgroupMemoryLimit } from "../../server/member/memory-limit.ts";
+import { cgroupMemoryLimit, type MemoryLimits, nodeFlags, totalMemory } from "../../server/member/memory-limit.ts";
 
 const MIB = 1024 * 1024;
 /** V8 would grow this to 32 with a large heap; a collection copies as much, some 3 ms a MiB on a small machine. */
@@ -35,13 +35,18 @@ export function oldSpaceMib(bytes: number): number {
   return Math.max(MIN_HEAP_MIB, Math.floor(Math.min(mib * HEAP_SHARE, mib - outside)));
 }
 
+/** The limits of each of `processes` servers that share the machine. */
+export function memoryShare(processes: number): MemoryLimits {
+  const total = totalMemory() / processes;
+  return { total, heap: oldSpaceMib(total) * MIB };
+}
+
 /**
  * The Node options for a heap of a fair share of memory, when `processes` of them share the machine, and for short
  * collections of what is young in it: most of what a server makes stays, and is copied while everything waits.
  */
 export function heapOptions(processes = 1): readonly string[] {
-  const bytes = Math.min(totalmem(), cgroupMemoryLimit()) / processes;
-  const options = [`--max-old-space-size=${oldSpaceMib(bytes)}`, `--max-semi-space-size=${YOUNG_MIB}`];
+  const options = [`--max-old-space-size=${memoryShare(processes).heap / MIB}`, `--max-semi-space-size=${YOUNG_MIB}`];
   return availableParallelism() < CORES_TO_SHARE ? [...options, ...FEW_CORES] : options;
 }
 
@@ -52,9 +57,7 @@ export function heapOptions(processes = 1): readonly string[] {
  * @param launcher a command to execute Node through, even if the limit is right
  */
 export function raiseHeapLimit(launcher: readonly string[] = []): void {
-  const chosen = [...process.execArgv, process.env["NODE_OPTIONS"] ?? ""].some((option) =>
-    /--max[-_]old[-_]space/.test(option),
-  );
+  const chosen = nodeFlags().some((option) => /--max[-_]old[-_]space/.test(option));
   // V8's default can also be too large for a cgroup: the kernel would kill the process before a full collection.
   const fits = cgroupMemoryLimit() > totalmem() && getHeapStatistics().heap_size_limit >= oldSpaceMib(totalmem()) * MIB;
   const options = chosen || fits ? [] : heapOptions();

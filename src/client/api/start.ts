@@ -30,7 +30,7 @@ const START: Spec<StartOptions> = { ...START_STORE, ...QUORATE, shared: is.boole
  * without `close()` loses no acknowledged write.
  *
  * @throws QuorateError `INVALID_ARGUMENT` naming the invalid option; `DATA_DIR` if the data directory is in use, belongs
- *   to another member or is not writable; `DATA_CORRUPT`; `LISTEN` or `PEER_LISTEN` naming the address;
+ *   to another member or is not writable; `DATA_CORRUPT`; `DISK_FULL`; `LISTEN` or `PEER_LISTEN` naming the address;
  *   `CLUSTER_UNREACHABLE` if a joining member reaches no peer; `CONFIG`; `ABORTED`; `MEMBER_FAILED` for any other failure
  * @example
  * ```ts

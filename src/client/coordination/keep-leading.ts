@@ -13,7 +13,21 @@ export type LeaderWork<L> = (leadership: L, signal: AbortSignal) => Promise<unkn
 
 type Term = HeldLock & { readonly challenged?: AbortSignal };
 
-export async function keepLeading<L extends Term>(
+export function keepLeading<L extends Term>(...call: Parameters<typeof campaignLoop<L>>): Promise<void> {
+  const ended = campaignLoop(...call);
+  // As in `endOf`: a member's failure is logged, and must not crash a process that does not await this.
+  const reported: Promise<void> = ended.catch((error: unknown) => {
+    if (isMemberFailure(error)) reported.catch(() => undefined);
+    throw error;
+  });
+  return reported;
+}
+
+function isMemberFailure(error: unknown): boolean {
+  return error instanceof Error && hasCode(error.cause, "MEMBER_FAILED");
+}
+
+async function campaignLoop<L extends Term>(
   host: { readonly clock: Clock; readonly random: Random },
   campaign: (options: CallOptions) => Promise<L>,
   lead: LeaderWork<L>,
@@ -28,6 +42,7 @@ export async function keepLeading<L extends Term>(
       leadership = await campaign({ signal: wait.signal, timeoutMs: Number.POSITIVE_INFINITY });
       backoff.reset();
     } catch (error) {
+      if (hasCode(error, "CLOSED") && isMemberFailure(error)) throw error;
       if (wait.over || hasCode(error, "CLOSED", "SESSION_CLOSED")) return;
       if (!canCampaignAfter(error)) throw error;
     }

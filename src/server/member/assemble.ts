@@ -5,7 +5,7 @@
  * The machine it runs on is a part that it is given: `member.ts` gives it the real one, the simulator a simulated one.
  */
 
-import type { Address, ClusterId, Environment, MemberId } from "../../environment.ts";
+import type { Address, Clock, ClusterId, Environment, MemberId } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { EngineOptions, Genesis } from "../consensus/engine.ts";
 import type { Engines } from "../consensus/engines.ts";
@@ -21,6 +21,7 @@ import { Keyspace } from "../state-machine/keyspace.ts";
 import { BootstrapId } from "./bootstrap-id.ts";
 import { type EngineChoice, readEngineWord, refuseOtherEngine } from "./choose-engine.ts";
 import { encodeDescription } from "./cluster-description.ts";
+import { unlessDiskStaysFull } from "./disk-full-deadline.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 import { type Identity, identify } from "./identify.ts";
 import { askOthers, otherUrls, surveyPeers } from "./inquiries.ts";
@@ -97,12 +98,14 @@ async function build(
 
   // The replica exists only after what it is made of; nothing below calls back before it is set.
   let replica: GroupReplica | null = null;
+  let isDiskFull = false;
   const storage = await openFounded(environment, options, identity, tuning, {
     durable: (_group, write) => replica?.durable(write),
     synced: (tookMs) => replica?.counters.onSync?.(tookMs),
     full: (isFull) => {
       if (isFull) logger.error({}, `the disk of ${options.dataDir} is full: writes are blocked until space is freed`);
       else logger.info({}, `the disk of ${options.dataDir} has room again`);
+      isDiskFull = isFull;
       replica?.diskFull(isFull);
     },
     failed: fail,
@@ -199,6 +202,7 @@ async function build(
       historyBudgetBytes: options.historyBudgetBytes ?? DEFAULT_HISTORY_BUDGET_BYTES,
       autoCompaction: options.autoCompaction ?? { mode: "off" },
       quotaBytes,
+      keyReserveBytes: tuning.keyReserveBytes,
     },
     strictReconfigCheck: options.strictReconfigCheck ?? true,
     maxLearners: options.maxLearners,
@@ -207,6 +211,7 @@ async function build(
     maxPendingCommands: tuning.maxPendingCommands,
     maxPendingBytes: tuning.maxPendingBytes,
     maxBacklogBytes: tuning.maxUncommittedBytes / 8,
+    maxStateBytes: tuning.maxStateBytes,
     knownPeers: known,
     diskBytes: () => storage.bytes,
     events: {
@@ -215,6 +220,7 @@ async function build(
     },
   });
   replica = running;
+  if (isDiskFull) running.diskFull(true);
   const unconfirmedState = unconfirmedLog(running, group, clock);
   cleanUp.push(() => stopReplica(running, storage));
   const attributes = { name: options.name, clientUrls: options.advertiseClientUrls };
@@ -233,6 +239,7 @@ async function build(
       unconfirmedState,
       quotaBytes,
       maxPendingBytes: tuning.maxPendingBytes,
+      keyReserveBytes: tuning.keyReserveBytes,
       electionTimeoutMs: options.electionMs ?? 1_000,
       ...(options.maxRequestBytes === undefined ? {} : { maxRequestBytes: options.maxRequestBytes }),
       ...(options.maxTxnOps === undefined ? {} : { maxTxnOps: options.maxTxnOps }),
@@ -286,16 +293,28 @@ async function openFounded(
   const used = state !== null || snapshot !== null || entries.length > 0 || untrusted;
   if (used || genesis === null) return storage;
   await storage.close();
-  await found(genesis, open);
+  await found(genesis, open, environment.clock, directory);
   return await open(events);
 }
 
-async function found(genesis: Genesis, open: (events: StorageEvents) => Promise<Storage>): Promise<void> {
+async function found(
+  genesis: Genesis,
+  open: (events: StorageEvents) => Promise<Storage>,
+  clock: Clock,
+  dataDir: string,
+): Promise<void> {
   const written = Promise.withResolvers<void>();
-  const storage = await open({ durable: () => written.resolve(), full: () => {}, failed: written.reject });
+  let isFull = false;
+  const storage = await open({
+    durable: () => written.resolve(),
+    full: (now) => {
+      isFull = now;
+    },
+    failed: written.reject,
+  });
   storage.group(GROUP).write({ number: 1, snapshot: null, truncateFrom: null, ...genesis });
   try {
-    await written.promise;
+    await unlessDiskStaysFull(written.promise, { clock, dataDir, isFull: () => isFull });
   } finally {
     await storage.close();
   }

@@ -66,9 +66,9 @@ export interface MemberOptions {
   readonly snapshotCount?: number;
   /** Number of entries kept in memory after a snapshot so that slow followers can catch up. Default: 5,000. */
   readonly snapshotCatchupEntries?: number;
-  /** Quota for live data in bytes. 0 selects the default of 2 GiB. */
+  /** Quota for live data in bytes. 0 selects the default: 2 GiB, or with `start` as much as fits into memory. */
   readonly quotaBackendBytes?: number;
-  /** Bytes of history kept for reads and watches at old revisions. 0 means unlimited. Default: 256 MiB. */
+  /** Bytes of history kept for reads and watches at old revisions. 0 means unlimited. Default: 256 MiB, or with `start` less if memory is short. */
   readonly historyBudgetBytes?: number;
   /** Compaction by age or revision count, in addition to the history budget. Default: off. */
   readonly autoCompaction?: AutoCompaction;
@@ -151,6 +151,6 @@ export interface MemberOptions {
   readonly maxLearners?: number;
   /** `"extensive"` adds gRPC latency histograms. Default: `"basic"`. */
   readonly metrics?: "basic" | "extensive";
-  /** Receives the member's log messages. By default they are discarded. */
+  /** Receives the member's log messages. By default they are discarded, but `start` emits errors as process warnings. */
   readonly logger?: Logger;
 }

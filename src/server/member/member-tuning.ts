@@ -34,6 +34,9 @@ export interface MemberTuning {
   /** As in `ReplicaOptions`. */
   readonly maxPendingCommands: number;
   readonly maxPendingBytes: number;
+  readonly maxStateBytes: number;
+  /** Counted against the quota for each key, in addition to its size. */
+  readonly keyReserveBytes: number;
   /** A call is given up after this and two election timeouts. */
   readonly callTimeoutMs: number;
   /** Other than the transport's own. */
@@ -56,6 +59,8 @@ export const defaultTuning: MemberTuning = {
   commitNoticeMs: 2,
   maxPendingCommands: 50_000,
   maxPendingBytes: 128 * MIB,
+  maxStateBytes: Number.POSITIVE_INFINITY,
+  keyReserveBytes: 0,
   callTimeoutMs: 5_000,
   links: {},
 };

@@ -2,7 +2,6 @@
  * A member on a real machine: what `quorate serve` runs and what a program embeds.
  */
 
-import { totalmem } from "node:os";
 import { resolve } from "node:path";
 import { crc32 as zlibCrc32 } from "node:zlib";
 import { checkOptions } from "../../shared/arguments/check.ts";
@@ -18,8 +17,8 @@ import { assemble, type MemberParts, type RunningMember } from "./assemble.ts";
 import { openEncryptions } from "./encryptions.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { tuningForRoom } from "./member-tuning.ts";
-import { withinMemory } from "./memory-budget.ts";
-import { cgroupMemoryLimit } from "./memory-limit.ts";
+import { fitTuning } from "./memory-budget.ts";
+import { type MemoryLimits, memoryLimits } from "./memory-limit.ts";
 import { startServer } from "./server.ts";
 import { MEMBER } from "./thread/option-checks.ts";
 
@@ -45,6 +44,10 @@ export async function startMemberBehind(
   options: MemberOptions,
   openServer: MemberParts["openServer"],
   ownsThread = false,
+  {
+    memory = memoryLimits(),
+    keyReserveBytes = 0,
+  }: { readonly memory?: MemoryLimits; readonly keyReserveBytes?: number } = {},
 ): Promise<RunningMember> {
   const { logger = nullLogger } = options;
   const { clients, peerNetwork, [Symbol.dispose]: forget } = await stayAlive(openEncryptions(options, logger));
@@ -56,7 +59,7 @@ export async function startMemberBehind(
       engines,
       openServer: (doors) => openServer({ ...doors, encryption: clients }),
       checksum: frameChecksum,
-      tuning: withinMemory(tuning, Math.min(totalmem(), cgroupMemoryLimit()), options.maxRequestBytes),
+      tuning: fitTuning({ ...tuning, keyReserveBytes }, memory, options.maxRequestBytes),
     });
   };
   try {

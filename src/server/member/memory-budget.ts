@@ -1,9 +1,11 @@
 /**
- * Fits a member into a memory limit. Only local buffers shrink. The quota and the history budget stay as configured,
- * because clients must see the same results whichever member leads.
+ * Fits a member into its memory limits. Local buffers always shrink. A quota or history budget that is configured
+ * stays, because clients must see the same results whichever member leads; `start()` and `quorate dev` fit the defaults.
  */
+import { RECORD_OVERHEAD_BYTES } from "../state-machine/record.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { defaultTuning, type MemberTuning } from "./member-tuning.ts";
+import type { MemoryLimits } from "./memory-limit.ts";
 
 const MIB = 1024 ** 2;
 export const DEFAULT_QUOTA_BYTES: number = 2048 * MIB;
@@ -12,6 +14,12 @@ export const DEFAULT_HISTORY_BUDGET_BYTES: number = 256 * MIB;
 const MEMORY_PER_BYTE = 3;
 /** What a busy member needs without any data. */
 const BASE_BYTES = 192 * MIB;
+/** The same, in the heap. */
+const BASE_HEAP_BYTES = 16 * MIB;
+/** Stored bytes per byte of heap. The rest is for object overhead, writes in flight, snapshots and garbage. */
+const HEAP_SHARE = 2 / 3;
+const MIN_CAPACITY_BYTES = 5 * MIB;
+const HISTORY_SHARE = 1 / 5;
 const BUFFERS = [
   "snapshotLogBytes",
   "deferredLogBytes",
@@ -20,6 +28,43 @@ const BUFFERS = [
   "maxUncommittedBytes",
   "maxPendingBytes",
 ] as const;
+
+type DataLimits = Pick<MemberOptions, "quotaBackendBytes" | "historyBudgetBytes">;
+
+/** The bytes of live data and history that fit. */
+export function capacityOf({ total, heap }: MemoryLimits): number {
+  const inTotal = (total - BASE_BYTES) / MEMORY_PER_BYTE;
+  return Math.max(MIN_CAPACITY_BYTES, Math.min(inTotal, (heap - BASE_HEAP_BYTES) * HEAP_SHARE));
+}
+
+/** Replaces a missing quota or history budget by its default, or by less if that does not fit. */
+export function fitDataLimits(given: DataLimits, memory: MemoryLimits): Required<DataLimits> {
+  const capacity = capacityOf(memory);
+  const history = Math.min(DEFAULT_HISTORY_BUDGET_BYTES, Math.floor(capacity * HISTORY_SHARE));
+  return {
+    quotaBackendBytes: given.quotaBackendBytes || Math.min(DEFAULT_QUOTA_BYTES, Math.floor(capacity - history)),
+    historyBudgetBytes: given.historyBudgetBytes ?? history,
+  };
+}
+
+/** For a quota that stands for the heap: deleting a key, which is the remedy at the quota, first allocates a tombstone. */
+export function keyReserveBytes(given: DataLimits, memory: MemoryLimits): number {
+  const isFitted = !given.quotaBackendBytes && fitDataLimits(given, memory).quotaBackendBytes < DEFAULT_QUOTA_BYTES;
+  return isFitted ? RECORD_OVERHEAD_BYTES : 0;
+}
+
+/** The tuning for a real process. */
+export function fitTuning(
+  tuning: Partial<MemberTuning>,
+  { total, heap }: MemoryLimits,
+  maxRequestBytes?: number,
+): Partial<MemberTuning> {
+  return {
+    // A small heap needs small buffers too: what they hold is about to be applied.
+    ...withinMemory(tuning, Math.min(total, 2 * heap), maxRequestBytes),
+    maxStateBytes: Math.max(MIN_CAPACITY_BYTES, (heap - BASE_HEAP_BYTES) * HEAP_SHARE),
+  };
+}
 
 /** Caps each buffer at 1/16 of the limit, but leaves space for several of the largest requests. */
 export function withinMemory(
@@ -34,10 +79,7 @@ export function withinMemory(
 }
 
 /** Returns a warning if the member could run out of memory before it reaches its quota. */
-export function memoryWarning(
-  options: Pick<MemberOptions, "quotaBackendBytes" | "historyBudgetBytes">,
-  limitBytes: number,
-): string | null {
+export function memoryWarning(options: DataLimits, limitBytes: number): string | null {
   const quota = options.quotaBackendBytes || DEFAULT_QUOTA_BYTES;
   const history = options.historyBudgetBytes ?? DEFAULT_HISTORY_BUDGET_BYTES;
   const needed = quota > 0 && history > 0 ? BASE_BYTES + MEMORY_PER_BYTE * (quota + history) : Number.POSITIVE_INFINITY;

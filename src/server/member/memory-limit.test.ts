@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { defaultTuning } from "./member-tuning.ts";
-import { memoryWarning, withinMemory } from "./memory-budget.ts";
+import { fitDataLimits, memoryWarning, withinMemory } from "./memory-budget.ts";
 import { cgroupMemoryLimit } from "./memory-limit.ts";
 
 const MIB = 1024 ** 2;
@@ -48,4 +48,15 @@ test("the warning suggests settings that fit", () => {
   assert.match(warning, /limit is 512 MiB.*7104 MiB/);
   const [quotaBackendBytes = 0, historyBudgetBytes = 0] = warning.match(/(?<==)\d+/g)?.map(Number) ?? [];
   assert.equal(memoryWarning({ quotaBackendBytes, historyBudgetBytes }, 512 * MIB), null);
+});
+
+test("default limits shrink to the heap and the container, and given ones stay", () => {
+  const defaults = { quotaBackendBytes: 2048 * MIB, historyBudgetBytes: 256 * MIB };
+  assert.deepEqual(fitDataLimits({}, { total: NONE, heap: 4096 * MIB }), defaults);
+  const inHeap = fitDataLimits({ quotaBackendBytes: 0 }, { total: NONE, heap: 256 * MIB });
+  assert.deepEqual(inHeap, { quotaBackendBytes: 128 * MIB, historyBudgetBytes: 32 * MIB });
+  assert.equal(memoryWarning(fitDataLimits({}, { total: 512 * MIB, heap: 4096 * MIB }), 512 * MIB), null);
+  assert.ok(fitDataLimits({}, { total: 64 * MIB, heap: 8 * MIB }).quotaBackendBytes >= 4 * MIB);
+  const given = { quotaBackendBytes: 2 ** 32, historyBudgetBytes: 0 };
+  assert.deepEqual(fitDataLimits(given, { total: 64 * MIB, heap: 32 * MIB }), given);
 });

@@ -1,7 +1,41 @@
-/** The memory limit that a container or a systemd unit sets through cgroups. */
+/** The memory limits of this process: those of its cgroup (a container or a systemd unit) and of the V8 heap. */
 import { readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { join } from "node:path";
+import { getHeapStatistics } from "node:v8";
+import { resourceLimits } from "node:worker_threads";
+
+const MIB = 1024 ** 2;
+
+/** In bytes. */
+export interface MemoryLimits {
+  /** For the whole process. */
+  readonly total: number;
+  /** For this thread's old generation, which holds the keyspace. */
+  readonly heap: number;
+}
+
+/** @param flags those of the main thread, since V8 applies them to workers too */
+export function memoryLimits(flags: readonly string[] = nodeFlags()): MemoryLimits {
+  return { total: totalMemory(), heap: oldSpaceBytes(flags) };
+}
+
+export function totalMemory(): number {
+  return Math.min(totalmem(), cgroupMemoryLimit());
+}
+
+/** In ascending order of precedence. */
+export function nodeFlags(): string[] {
+  return [process.env["NODE_OPTIONS"] ?? "", ...process.execArgv];
+}
+
+/** V8 reports only the sum of both generations, and a worker's `resourceLimits` ignore the flags. */
+function oldSpaceBytes(flags: readonly string[]): number {
+  const both = getHeapStatistics().heap_size_limit;
+  const chosenMib = Number([...flags.join(" ").matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0);
+  if (chosenMib > 0) return Math.min(both, chosenMib * MIB);
+  return Math.max(both / 4, both - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * MIB);
+}
 
 /**
  * Returns the lowest limit, in bytes, of this process's cgroup and its ancestors, or Infinity if none is below the

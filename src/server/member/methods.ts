@@ -44,6 +44,8 @@ export interface MethodOptions extends SnapshotOptions {
   readonly quotaBytes?: number;
   /** Bytes of the calls that wait for this member to catch up; 128 MiB unless given. */
   readonly maxPendingBytes?: number;
+  /** As in `MemberTuning`. */
+  readonly keyReserveBytes?: number;
   /** What the engine uses; 1000 unless given. */
   readonly electionTimeoutMs?: number;
   /** How often idle watchers that ask for it are told of progress; 10 minutes unless given, at least 100 ms. */
@@ -98,7 +100,7 @@ export function createMethods(
     electionTimeoutMs,
     meter: metrics.meter,
   });
-  const space = new SpaceGuard(replica, limits.quotaBytes);
+  const space = new SpaceGuard(replica, limits.quotaBytes, options.keyReserveBytes);
   const methods = [
     ...kvMethods(context, space),
     ...watchMethods(context, options.watchPacer),

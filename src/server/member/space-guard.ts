@@ -11,16 +11,19 @@ import { ownCommand } from "../state-machine/command.ts";
 export class SpaceGuard {
   readonly #replica: Replica;
   readonly #quotaBytes: number;
+  readonly #keyReserveBytes: number;
   #raising = false;
 
-  constructor(replica: Replica, quotaBytes: number) {
+  constructor(replica: Replica, quotaBytes: number, keyReserveBytes = 0) {
     this.#replica = replica;
     this.#quotaBytes = quotaBytes;
+    this.#keyReserveBytes = keyReserveBytes;
   }
 
   /** @throws QuorateError if there is no room for this many bytes more. */
   check(bytes: number): void {
-    if (this.#quotaBytes === 0 || this.#replica.keyspace.liveBytes + bytes <= this.#quotaBytes) return;
+    const { liveBytes, keyCount } = this.#replica.keyspace;
+    if (this.#quotaBytes === 0 || liveBytes + keyCount * this.#keyReserveBytes + bytes <= this.#quotaBytes) return;
     this.#raise();
     throw etcdErrors.noSpace();
   }

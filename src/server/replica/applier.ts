@@ -186,11 +186,13 @@ export class Applier {
   sweep(records: number): boolean {
     if (this.#isSwept) return false;
     const startedAt = this.#clock.now();
-    this.#isSwept = !this.#keyspace.sweep(records);
+    const hasMore = this.#keyspace.sweep(records);
+    // What an image retains can be dropped when it is released.
+    this.#isSwept = !hasMore && this.#keyspace.pinnedBytes === 0;
     const now = this.#clock.now();
     this.#counters.onSample?.("compactionPause", now - startedAt);
     if (this.#isSwept) this.#counters.onSample?.("compaction", now - this.#compactedAt);
-    return !this.#isSwept;
+    return hasMore;
   }
 
   #apply(entry: Entry, deadline: number): void {

@@ -23,3 +23,22 @@ test("a quota that is used up is said in the log, once, and so is room again", (
   assert.deepEqual(said.slice(1), ["live data is below the quota again: accepting writes"]);
   assert.deepEqual(driver.keyspace.alarms.list(), []);
 });
+
+test("history over its budget is compacted at the next tick, with one compaction in flight", () => {
+  const driver = new Driver();
+  const proposed: Uint8Array[] = [];
+  const options = { historyBudgetBytes: 5_000, autoCompaction: { mode: "off" }, quotaBytes: 0 } as const;
+  const ignore = (): void => undefined;
+  const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+  const housekeeping = new Housekeeping(options, (command) => void proposed.push(command), logger);
+  for (let now = 0; now < 20; now++) {
+    driver.put("a", "x".repeat(1_000));
+    housekeeping.tick(now, driver.keyspace);
+  }
+  assert.equal(proposed.length, 1);
+  for (let now = 20; now < 23; now++) {
+    for (const command of proposed.splice(0)) driver.apply(decodeCommand(command));
+    housekeeping.tick(now, driver.keyspace);
+  }
+  assert.ok(driver.keyspace.historyBytes <= 5_000);
+});

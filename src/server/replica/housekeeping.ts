@@ -20,6 +20,8 @@ export interface HousekeepingOptions {
   readonly historyBudgetBytes: number;
   readonly autoCompaction: AutoCompaction;
   readonly quotaBytes: number;
+  /** Counted against the quota for each key, in addition to its size. Default: 0. */
+  readonly keyReserveBytes?: number;
 }
 
 /** The alarm goes when live data is below this part of the quota. */
@@ -47,11 +49,15 @@ export class Housekeeping {
     this.#logger = logger;
   }
 
-  /** On the leader; it does something about once a second. */
+  /** On the leader; it does something about once a second, and as soon as history exceeds its budget. */
   tick(now: number, keyspace: Keyspace): void {
-    if (now < this.#dueAt) return;
+    if (now < this.#dueAt) {
+      // One second of writes can be many times the budget.
+      if (this.#asked <= keyspace.compactRevision) this.#compactTo(this.#byBudget(keyspace), keyspace);
+      return;
+    }
     this.#dueAt = now + EVERY_MS;
-    this.#compact(now, keyspace);
+    this.#compactTo(Math.max(this.#byBudget(keyspace), this.#byAge(now, keyspace.revision) ?? -1), keyspace);
     this.#watchQuota(keyspace);
   }
 
@@ -61,10 +67,10 @@ export class Housekeeping {
     this.#asked = -1;
   }
 
-  #watchQuota({ liveBytes, alarms }: Keyspace): void {
-    const { quotaBytes } = this.#options;
+  #watchQuota({ liveBytes, keyCount, alarms }: Keyspace): void {
+    const { quotaBytes, keyReserveBytes = 0 } = this.#options;
     const raised = alarms.list().filter(({ alarm }) => alarm === AlarmType.noSpace);
-    const hasRoom = quotaBytes > 0 && liveBytes < quotaBytes * RELIEF;
+    const hasRoom = quotaBytes > 0 && liveBytes + keyCount * keyReserveBytes < quotaBytes * RELIEF;
     if (hasRoom) {
       for (const { memberId, alarm } of raised)
         this.#propose(ownCommand({ type: "alarm", action: "deactivate", memberId, alarm }));
@@ -78,10 +84,13 @@ export class Housekeeping {
     else this.#logger.info({ liveBytes, quotaBytes }, "live data is below the quota again: accepting writes");
   }
 
-  #compact(now: number, keyspace: Keyspace): void {
+  /** -1 if history is within its budget. */
+  #byBudget(keyspace: Keyspace): number {
     const budget = this.#options.historyBudgetBytes;
-    const targets = [budget > 0 ? keyspace.compactionTarget(budget) : null, this.#byAge(now, keyspace.revision)];
-    const target = Math.max(...targets.map((revision) => revision ?? -1));
+    return (budget > 0 ? keyspace.compactionTarget(budget) : null) ?? -1;
+  }
+
+  #compactTo(target: number, keyspace: Keyspace): void {
     if (target <= keyspace.compactRevision || target <= this.#asked) return;
     this.#asked = target;
     this.#propose(ownCommand({ type: "compact", revision: target }));

@@ -39,6 +39,8 @@ export interface ReplicaOptions {
   readonly maxPendingBytes: number;
   /** Bytes of entries that may wait for the disk or the applier before backpressure starts. */
   readonly maxBacklogBytes: number;
+  /** Bytes of live data and history, including what frozen images retain, that fit into the heap. Default: no limit. */
+  readonly maxStateBytes?: number;
   /** Members known before the log says so: for a member that joins. */
   readonly knownPeers: readonly { readonly id: MemberId; readonly peerUrls: readonly string[] }[];
   readonly diskBytes: () => number;

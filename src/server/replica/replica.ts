@@ -432,7 +432,7 @@ export class GroupReplica implements Replica {
   /** Applies a slice of what is committed; true if the engine should be asked again. */
   #apply(): boolean {
     const before = this.#applier.index;
-    if (this.#applier.run()) this.#turns.wake();
+    if (this.#snapshots.limitRetainedHistory() && this.#applier.run()) this.#turns.wake();
     this.#outbox.written(this.#backpressure.acknowledged(this.#standing.hasLeader));
     const { index } = this.#applier;
     if (index !== before) {

@@ -17,6 +17,8 @@ import { timedSnapshots } from "./timed-snapshots.ts";
 
 /** What an entry costs in memory beside its data, about. Bytes. */
 const ENTRY_OVERHEAD_BYTES = 128;
+/** The share of `maxStateBytes` that images may retain even if the keyspace is full. */
+const ALWAYS_RETAINED = 1 / 8;
 
 export interface SnapshotPorts {
   /** Bytes of an entry the engine holds; 0 if it holds none there. */
@@ -112,6 +114,22 @@ export class Snapshots {
 
   entryApplied(bytes: number): void {
     this.#taker.applied(1, bytes);
+  }
+
+  /**
+   * Keeps the compacted history that frozen images retain from filling the heap. Downloads and hashes are aborted. The
+   * member's own snapshot has to finish for the log to shrink, so applying waits for it.
+   * @returns whether entries may be applied now
+   */
+  limitRetainedHistory(): boolean {
+    const { maxStateBytes = Number.POSITIVE_INFINITY } = this.#options;
+    const keyspace = this.#ports.keyspace();
+    const { pinnedBytes } = keyspace;
+    if (pinnedBytes <= maxStateBytes * ALWAYS_RETAINED) return true;
+    if (keyspace.liveBytes + keyspace.historyBytes + pinnedBytes <= maxStateBytes) return true;
+    if (this.#taker.busy) return false;
+    keyspace.releaseImages();
+    return true;
   }
 
   /** The state machine moved on to `index`: takes a snapshot if it is time. */

@@ -289,6 +289,16 @@ export class Keyspace implements HistorySource {
     return this.#mvcc.compactionTarget(budgetBytes);
   }
 
+  /** Bytes of compacted history that frozen images keep in memory. */
+  get pinnedBytes(): number {
+    return this.#mvcc.pinnedBytes;
+  }
+
+  /** Gives up all frozen images. Their readers get IMAGE_OVERTAKEN. */
+  releaseImages(): void {
+    this.#mvcc.releaseAll();
+  }
+
   /** Everything as it is now, to be read in slices. Let go of it when it is not needed: read it, or `release` it. */
   freeze(): KeyspaceImage {
     return new Image({

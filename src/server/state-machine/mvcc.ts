@@ -309,6 +309,17 @@ export class Mvcc {
     this.#pins.delete(pin);
   }
 
+  /** Bytes of compacted history that only pins keep in memory. */
+  get pinnedBytes(): number {
+    let bytes = 0;
+    for (const { floor } of this.#pins) bytes = Math.max(bytes, this.#freed - this.#history.supersededUpTo(floor));
+    return bytes;
+  }
+
+  releaseAll(): void {
+    for (const pin of this.#pins) this.release(pin);
+  }
+
   /** Holds a released pin once more. Returns false if what it stood for has been swept. */
   hold(pin: Pin): boolean {
     if (this.#sweptRevision > pin.floor) return false;

@@ -69,10 +69,16 @@ export class SharedDialler implements Dialler {
   }
 }
 
-/** Another program, such as an offline backup, opened the directory between two hosts; or file descriptors ran out. */
+/**
+ * Another program, such as an offline backup, opened the directory between two hosts; or file descriptors or disk
+ * space ran out.
+ */
 function isTransient(error: unknown): boolean {
   const { code = "", cause }: NodeJS.ErrnoException = asError(error);
-  return ["EBUSY", "EMFILE", "ENFILE"].includes(code) || (cause !== undefined && isTransient(cause));
+  return (
+    ["EBUSY", "EMFILE", "ENFILE", "DISK_FULL", "ENOSPC", "EDQUOT"].includes(code) ||
+    (cause !== undefined && isTransient(cause))
+  );
 }
 
 /** @throws CallFailure if no host responds */

@@ -12,27 +12,39 @@ import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import { storeErrors } from "../../../client/connection/errors.ts";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { nullLogger } from "../../../shared/node/logger.ts";
 import { stayAlive } from "../../../shared/node/stay-alive.ts";
 import type { MemberOptions } from "../member-options.ts";
+import { nodeFlags } from "../memory-limit.ts";
 import { errorOf } from "./error-note.ts";
 import { withOptionNames } from "./options.ts";
 import { type FromThread, STOP, type ThreadPlan, type ToThread } from "./protocol.ts";
 
 /** Longer than a member needs to hand leadership over and to write what is left. */
 const STOP_LIMIT_MS = 15_000;
+const HEAP_REMEDY =
+  "start Node with a larger --max-old-space-size, then delete data or lower quotaBackendBytes and historyBudgetBytes";
+
+/** For a program without a logger: a full disk or a stopped member must not go unnoticed. */
+const WARNING_LOGGER: Logger = {
+  ...nullLogger,
+  error: (_fields, message) => warnOnce(message, "QUORATE_MEMBER_ERROR"),
+};
 
 export class MemberThread {
   readonly dataDir: string;
   /** The program's end of the way for calls. It holds no process unless it is told to. */
   readonly calls: MessagePort;
   readonly #worker: Worker;
-  readonly #logger: Logger | null;
+  readonly #logger: Logger;
   readonly #exited = Promise.withResolvers<void>();
   readonly #started = Promise.withResolvers<void>();
   #failed: ((reason: QuorateError) => void) | null = null;
   /** Why it ended, or is about to, without having been told to. */
   #reason: QuorateError | null = null;
   #stopping: Promise<void> | null = null;
+  #hasStarted = false;
 
   /**
    * Resolves when the member runs, whether or not it has found the others.
@@ -58,10 +70,10 @@ export class MemberThread {
 
   private constructor(script: URL | string, { logger, ...options }: MemberOptions, socketPath: string | null) {
     const { port1, port2 } = new MessageChannel();
-    const plan: ThreadPlan = { options, logs: logger !== undefined, calls: port2, socketPath };
+    const plan: ThreadPlan = { options, logs: logger !== undefined, nodeFlags: nodeFlags(), calls: port2, socketPath };
     this.dataDir = options.dataDir;
     this.calls = port1;
-    this.#logger = logger ?? null;
+    this.#logger = logger ?? WARNING_LOGGER;
     this.#worker = launch(script, plan);
     this.#worker.on("message", (message: FromThread) => this.#take(message));
     // It could not be loaded, or its heap was full.
@@ -70,6 +82,8 @@ export class MemberThread {
     );
     this.#worker.on("exit", (code) => this.#exit(code));
     this.#worker.unref();
+    // A thread that dies closes the port before it reports why. Pending calls then no longer keep the process alive.
+    port1.once("close", () => this.#worker.ref());
   }
 
   /** Calls `handle` once, when the member has ended without having been told to. */
@@ -95,7 +109,8 @@ export class MemberThread {
   async #stop(): Promise<void> {
     this.#failed = null;
     this.#worker.postMessage(STOP);
-    const limit = setTimeout(() => void this.#worker.terminate(), STOP_LIMIT_MS);
+    const late = new Error(`shutdown timed out after ${STOP_LIMIT_MS / 1000} s; acknowledged writes are safe`);
+    const limit = setTimeout(() => this.#giveUp(this.#ended(late)), STOP_LIMIT_MS);
     await this.#exited.promise;
     clearTimeout(limit);
   }
@@ -103,6 +118,7 @@ export class MemberThread {
   #take(message: FromThread): void {
     switch (message.is) {
       case "started":
+        this.#hasStarted = true;
         return this.#started.resolve();
       case "refused": {
         const { error } = message;
@@ -112,7 +128,7 @@ export class MemberThread {
       case "failed":
         return this.#end(this.#ended(errorOf(message.error)));
       case "log":
-        return this.#logger?.[message.level](message.fields, message.message);
+        return this.#logger[message.level](message.fields, message.message);
     }
   }
 
@@ -125,9 +141,11 @@ export class MemberThread {
   #end(reason: QuorateError): void {
     if (this.#reason !== null) return;
     this.#reason = reason;
-    if (this.#stopping !== null) this.#logger?.error({}, `could not stop cleanly: ${reason.message}`);
+    const wasStopping = this.#stopping !== null;
     this.#failed?.(reason);
     this.#failed = null;
+    // Before that, `start` rejects with it.
+    if (this.#hasStarted) this.#logger.error({}, `${wasStopping ? "could not stop cleanly: " : ""}${reason.message}`);
   }
 
   #exit(code: number): void {
@@ -139,7 +157,8 @@ export class MemberThread {
   }
 
   #ended(cause: Error, what = "has stopped"): QuorateError {
-    const message = `the member in ${this.dataDir} ${what}: ${cause.message}`;
+    const isOutOfMemory = "code" in cause && cause.code === "ERR_WORKER_OUT_OF_MEMORY";
+    const message = `the member in ${this.dataDir} ${what}: ${cause.message}${isOutOfMemory ? `; ${HEAP_REMEDY}` : ""}`;
     return new QuorateError("MEMBER_FAILED", GrpcStatus.internal, message, { cause });
   }
 }

@@ -45,8 +45,10 @@ export const REPLY_COST = 64;
 /** What a thread is started with. */
 export interface ThreadPlan {
   readonly options: MemberOptions;
-  /** Whether somebody takes log lines. */
+  /** Whether the program has a logger. Otherwise only errors are sent to it. */
   readonly logs: boolean;
+  /** The program's Node flags, which also set this thread's heap limit. */
+  readonly nodeFlags: readonly string[];
   readonly calls: MessagePort;
   /** The Unix socket to serve other processes on, if the data directory is shared. */
   readonly socketPath: string | null;

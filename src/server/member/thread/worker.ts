@@ -2,16 +2,22 @@
 import { parentPort, workerData } from "node:worker_threads";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { nodeClock } from "../../../shared/node/clock.ts";
+import { nullLogger } from "../../../shared/node/logger.ts";
+import { stayAlive } from "../../../shared/node/stay-alive.ts";
 import type { Replica } from "../../replica/face.ts";
 import type { RunningMember } from "../assemble.ts";
+import { unlessDiskStaysFull } from "../disk-full-deadline.ts";
 import { startMemberBehind } from "../member.ts";
+import { capacityOf, fitDataLimits, keyReserveBytes } from "../memory-budget.ts";
+import { memoryLimits } from "../memory-limit.ts";
 import { type CallTable, startServer } from "../server.ts";
 import { serveSocket } from "../sharing/listener.ts";
 import { noteOf } from "./error-note.ts";
 import { PortDoor } from "./port-door.ts";
 import { type FromThread, type LogLevel, STOP, type ThreadPlan, type ToThread } from "./protocol.ts";
 
-const { options, logs, calls, socketPath } = workerData as ThreadPlan;
+const { options, logs, nodeFlags, calls, socketPath } = workerData as ThreadPlan;
 const callTable = Promise.withResolvers<CallTable>();
 
 function tell(message: FromThread): void {
@@ -38,12 +44,24 @@ function logger(): Logger {
         tell({ is: "log", level, fields: texts, message });
       }
     };
+  if (!logs) return { ...nullLogger, error: line("error") };
   return { debug: line("debug"), info: line("info"), warn: line("warn"), error: line("error") };
 }
 
 async function start(): Promise<RunningMember> {
+  const log = logger();
+  const memory = memoryLimits(nodeFlags);
+  const limits = fitDataLimits(options, memory);
+  const capacityBytes = Math.floor(capacityOf(memory));
+  if (limits.historyBudgetBytes === 0 || limits.quotaBackendBytes + limits.historyBudgetBytes > capacityBytes + 1) {
+    const advice = "lower or omit them, or raise --max-old-space-size and the container's memory limit";
+    log.warn(
+      { ...limits, capacityBytes },
+      `quotaBackendBytes and historyBudgetBytes allow more than the ${capacityBytes} bytes that fit into memory: ${advice}`,
+    );
+  }
   const member = await startMemberBehind(
-    { ...options, ...(logs ? { logger: logger() } : {}) },
+    { ...options, ...limits, logger: log },
     (doors) =>
       startServer({
         ...doors,
@@ -53,6 +71,7 @@ async function start(): Promise<RunningMember> {
         },
       }),
     true,
+    { memory, keyReserveBytes: keyReserveBytes(options, memory) },
   );
   const { voters, learners } = member.replica.status().engine.membership;
   const members = voters.length + learners.length;
@@ -65,8 +84,18 @@ async function start(): Promise<RunningMember> {
     );
   }
   // One that is alone leads at once, and then its first calls need not wait. Others may be a long time in coming.
-  if (members === 1) await Promise.race([ledBySomebody(member.replica), member.failed.then(raise)]);
+  if (members === 1) await stayAlive(awaitLeadership(member));
   return member;
+}
+
+async function awaitLeadership(member: RunningMember): Promise<void> {
+  const { replica } = member;
+  const disk = { clock: nodeClock, dataDir: options.dataDir, isFull: (): boolean => replica.status().diskFull };
+  const led = unlessDiskStaysFull(ledBySomebody(replica), disk).catch(async (error: unknown) => {
+    await member.stop({ handOver: false });
+    throw error;
+  });
+  await Promise.race([led, member.failed.then(raise)]);
 }
 
 function ledBySomebody(replica: Replica): Promise<void> {

@@ -1,0 +1,28 @@
+/** Limits how long a member that is starting waits for disk space. It cannot lead or read before its first write. */
+import type { Clock, Scheduled } from "../../environment.ts";
+import { diskFull } from "../persistence/fault.ts";
+
+/** Long enough for the member to delete the files that it keeps only for speed. */
+const GRACE_MS = 5_000;
+const POLL_MS = 250;
+
+/** @throws QuorateError DISK_FULL if `work` is still pending after the disk has been full for `GRACE_MS` */
+export async function unlessDiskStaysFull<T>(
+  work: Promise<T>,
+  { clock, dataDir, isFull }: { readonly clock: Clock; readonly dataDir: string; readonly isFull: () => boolean },
+): Promise<T> {
+  const expired = Promise.withResolvers<never>();
+  let timer: Scheduled;
+  let fullForMs = 0;
+  const poll = (): void => {
+    fullForMs = isFull() ? fullForMs + POLL_MS : 0;
+    if (fullForMs < GRACE_MS) timer = clock.after(POLL_MS, poll);
+    else expired.reject(diskFull(`cannot start: the disk of ${dataDir} is full; free some space and try again`));
+  };
+  timer = clock.after(POLL_MS, poll);
+  try {
+    return await Promise.race([work, expired.promise]);
+  } finally {
+    timer.cancel();
+  }
+}

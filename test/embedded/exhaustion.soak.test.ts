@@ -1,0 +1,11 @@
+/** The slower cases of `exhaustion.test.ts`. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { assertCallsSettle, run, SMALL_HEAP } from "./exhaustion-process.ts";
+
+test("a quota's worth of small keys can be deleted", async () => {
+  assert.deepEqual((await run(SMALL_HEAP, "small-keys")).result, { filled: ["NO_SPACE"], kept: 0 });
+});
+
+test("every pending call settles when a shared directory's member runs out of heap", () =>
+  assertCallsSettle("dies-shared"));
