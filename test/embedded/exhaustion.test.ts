@@ -7,7 +7,11 @@ import { assertCallsSettle, run, SMALL_HEAP } from "./exhaustion-process.ts";
 
 /** Mounts a small disk on the last argument, in a namespace that ends with the command. */
 const ON_SMALL_DISK = [
-  ...["unshare", "--map-root-user", "--mount", "sh", "-c"],
+  "unshare",
+  "--map-root-user",
+  "--mount",
+  "sh",
+  "-c",
   'for last; do :; done; mount -t tmpfs -o size=16m none "$last" && exec "$@"',
   "sh",
 ];

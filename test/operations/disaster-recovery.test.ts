@@ -81,7 +81,11 @@ test("after quorum loss, a survivor recovers in place and from its snapshot", { 
   for (const { settings } of original) {
     renameSync(settings.dataDir, `${settings.dataDir}.old`);
     await succeed(
-      ...["snapshot", "restore", file, `--name=${settings.name}`, `--data-dir=${settings.dataDir}`],
+      "snapshot",
+      "restore",
+      file,
+      `--name=${settings.name}`,
+      `--data-dir=${settings.dataDir}`,
       `--initial-cluster=${settings.initialCluster}`,
       `--initial-advertise-peer-urls=${settings.advertisePeerUrl}`,
       ...(settings.engine ? [`--engine=${settings.engine}`] : []),
