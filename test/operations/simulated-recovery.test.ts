@@ -1,104 +1,12 @@
 /** --force-new-cluster and snapshot downloads, with real members on simulated disks, clocks and links. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { putRequest } from "../../src/client/kv/requests.ts";
-import { engines } from "../../src/server/consensus/engines.ts";
-import { assemble, type RunningMember } from "../../src/server/member/assemble.ts";
-import type { Method, StreamCall } from "../../src/server/member/front-door.ts";
-import type { MemberOptions } from "../../src/server/member/member-options.ts";
-import { createMethods } from "../../src/server/member/methods.ts";
+import type { StreamCall } from "../../src/server/member/front-door.ts";
 import { execute, linearize } from "../../src/server/member/service-context.ts";
 import { AuthOperation } from "../../src/server/state-machine/auth/change.ts";
 import { ownCommand } from "../../src/server/state-machine/command.ts";
 import { snapshot } from "../../src/shared/wire/methods.ts";
-import { rangeRequest } from "../../src/shared/wire/range-request.ts";
-import type { VirtualMachine } from "../../src/simulator/virtual/machine.ts";
-import { MachineRoom } from "../../src/simulator/virtual/testing/machine-room.ts";
-
-type Options = Partial<MemberOptions>;
-const FORCE = { forceNewCluster: true };
-const urlsOf = (name: string): string[] => [`http://${name}:2380`];
-
-class Member {
-  readonly machine: VirtualMachine;
-  readonly #sim: MachineRoom;
-  readonly #options: Options;
-  #running: RunningMember | null = null;
-  methods: readonly Method[] = [];
-
-  constructor(sim: MachineRoom, name: string, options: Options) {
-    this.machine = sim.machine(name);
-    this.#sim = sim;
-    this.#options = options;
-  }
-
-  get replica(): RunningMember["replica"] {
-    return this.#running?.replica ?? assert.fail("not started");
-  }
-
-  get keys(): string[] {
-    return this.replica.keyspace.range(rangeRequest("\0", { rangeEnd: "\0" })).kvs.map(({ key }) => key);
-  }
-
-  async boot(more: Options = {}): Promise<void> {
-    const { name } = this.machine;
-    const options: MemberOptions = {
-      name,
-      dataDir: "/data",
-      listenClientUrls: [],
-      advertiseClientUrls: [],
-      listenPeerUrls: urlsOf("0.0.0.0"),
-      initialAdvertisePeerUrls: urlsOf(name),
-      initialCluster: ["a", "b", "c"].map((one) => ({ name: one, peerUrls: urlsOf(one) })),
-      initialClusterState: "new",
-      initialClusterToken: "test",
-      ...this.#options,
-      ...more,
-    };
-    this.#running = await assemble(options, {
-      environment: this.#sim.boot(this.machine),
-      engines,
-      tuning: { segmentBytes: 16_384 },
-      openServer: async (start) => {
-        this.methods = createMethods(start.replica, start.environment, start.options).methods;
-        return { addresses: [], metricsAddresses: [], close: async () => undefined };
-      },
-    });
-  }
-
-  async restart(more: Options = {}): Promise<void> {
-    this.machine.crash({ reset: true });
-    await this.#sim.until(this.boot(more));
-  }
-
-  run<T>(action: () => Promise<T>): Promise<T> {
-    return this.#sim.until(new Promise<T>((resolve) => this.machine.process?.enter(() => resolve(action()))));
-  }
-
-  async put(key: string, value = ""): Promise<void> {
-    await this.run(() => execute(this.replica, ownCommand({ type: "put", request: putRequest(key, value) })));
-  }
-
-  async add(name: string, learner: boolean, more: Options = {}, existing?: Member): Promise<Member> {
-    await this.run(() => this.replica.changeMembership({ type: "add", peerUrls: urlsOf(name), learner }));
-    const added = existing ?? new Member(this.#sim, name, { ...this.#options, initialClusterState: "existing" });
-    await added.restart(more);
-    await this.#sim.timeline.run(4_000);
-    return added;
-  }
-}
-
-const KEYS = Array.from({ length: 9 }, (_, i) => `k${i}`);
-
-async function cluster(options: Options, seed = 1): Promise<{ sim: MachineRoom; a: Member; b: Member; c: Member }> {
-  const sim = new MachineRoom(seed);
-  const [a, b, c] = [new Member(sim, "a", options), new Member(sim, "b", options), new Member(sim, "c", options)];
-  await sim.until(Promise.all([a.boot(), b.boot(), c.boot()]));
-  for (const key of KEYS) await a.put(key);
-  // Lets every disk sync.
-  await sim.timeline.run(50);
-  return { sim, a, b, c };
-}
+import { cluster, FORCE, KEYS, type Member } from "./simulated-cluster.ts";
 
 test("a forced cluster keeps its users and replaces the token secret", async () => {
   const { a, b, c } = await cluster({});
@@ -216,7 +124,7 @@ test("a damaged directory is not forced, and stays as it is", async () => {
     disk.alter(path, (bytes) => bytes.fill(7, 200, 300));
   const contents = (): Buffer[] => disk.files.map((path) => Buffer.from(disk.contentOf(path)));
   const before = contents();
-  await assert.rejects(sim.until(a.boot(FORCE)), { code: "DATA_CORRUPT", message: /backup --data-dir/ });
+  await assert.rejects(sim.until(a.boot(FORCE)), { code: "DATA_CORRUPT", message: /quorate repair/ });
   assert.deepEqual(contents(), before);
 });
 

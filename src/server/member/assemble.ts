@@ -29,8 +29,9 @@ import { Introductions } from "./introductions.ts";
 import { GROUP, type MemberOptions } from "./member-options.ts";
 import { defaultTuning, type MemberTuning } from "./member-tuning.ts";
 import { DEFAULT_HISTORY_BUDGET_BYTES, DEFAULT_QUOTA_BYTES } from "./memory-budget.ts";
-import { openRepairable } from "./open-repairable.ts";
 import { publish } from "./publish.ts";
+import { reportUntilRepaired } from "./repair/repair-status.ts";
+import { openRepairable, trackRepairability } from "./repair/repairability.ts";
 import type { RunningServer, StartOptions } from "./server.ts";
 import { handOver, shutDown, stopReplica } from "./shutdown.ts";
 import { unconfirmedLog } from "./unconfirmed-log.ts";
@@ -225,6 +226,9 @@ async function build(
   cleanUp.push(() => stopReplica(running, storage));
   const attributes = { name: options.name, clientUrls: options.advertiseClientUrls };
   bootstrapId.start({ replica: running, transport, attributes });
+  trackRepairability(running, storage);
+  const stopReporting = reportUntilRepaired(running, environment, options.dataDir);
+  cleanUp.push(async () => stopReporting());
   running.start();
   introductions?.start();
 
@@ -254,6 +258,7 @@ async function build(
 
   const stop = async (how: StopOptions = {}): Promise<void> => {
     stopPublishing();
+    stopReporting();
     if (how.handOver ?? true) await handOver(running, environment);
     introductions?.stop();
     await bootstrapId.stop();
@@ -275,14 +280,13 @@ async function build(
 async function openFounded(
   environment: Environment,
   { dataDir: directory, allowOtherFiles = false }: MemberOptions,
-  { storage: identity, hasPeers, genesis }: Identity,
+  { storage: identity, genesis }: Identity,
   { segmentBytes, segmentReuse }: MemberTuning,
   events: StorageEvents,
 ): Promise<Storage> {
   const open = (to: StorageEvents): Promise<Storage> =>
     openRepairable(environment, directory, {
       identity,
-      repairable: hasPeers,
       events: to,
       segmentBytes,
       segmentReuse,

@@ -37,8 +37,6 @@ export interface IdentifyOptions {
 export interface Identity {
   /** Null: as the data directory says. */
   readonly storage: StorageIdentity | null;
-  /** Whether there are other members that can make good what this one lost. */
-  readonly hasPeers: boolean;
   /** Members to link to before the log says who they are. Of a directory that was used before, the log says it. */
   readonly knownPeers: readonly { readonly id: bigint; readonly peerUrls: readonly string[] }[];
   /** What an initial member's log begins with; null for one that joins, or whose directory belongs to nobody now. */
@@ -60,12 +58,10 @@ export async function identify(
       ? await foundAs(options, engines, environment)
       : await join(options, engines, environment);
   }
-  const hasPeers = options.initialCluster.length > 1;
   // A damaged one has a second copy, which the storage knows to find.
-  if (found === "damaged") return { storage: null, hasPeers, knownPeers: [], genesis: null };
+  if (found === "damaged") return { storage: null, knownPeers: [], genesis: null };
   return {
     storage: found,
-    hasPeers,
     knownPeers: [],
     genesis: unfinished(options, engines, found),
   };
@@ -81,7 +77,7 @@ async function foundAs(options: IdentifyOptions, engines: Engines, environment: 
   }
   const knownPeers = cluster.members.filter(({ id }) => id !== cluster.self.id);
   const storage = { clusterId: cluster.clusterId, memberId: cluster.self.id, engine };
-  return { storage, hasPeers: knownPeers.length > 0, knownPeers, genesis: genesisOf(choice.kind, cluster) };
+  return { storage, knownPeers, genesis: genesisOf(choice.kind, cluster) };
 }
 
 /** The founding of a directory may have been cut short between its identity and its first entry. */
@@ -121,7 +117,7 @@ async function join(options: IdentifyOptions, engines: Engines, environment: Env
       const { engine } = description;
       refuseOtherEngine(options, readEngineWord(engines, engine), "the existing cluster runs");
       const storage = { clusterId: cluster.clusterId, memberId: cluster.self.id, engine };
-      return { storage, hasPeers: others.length > 0, knownPeers: others, genesis: null };
+      return { storage, knownPeers: others, genesis: null };
     }
     if (attempt === 1) logger.info({}, "waiting for a member of --initial-cluster to respond");
     if (attempt < JOIN_ATTEMPTS) await new Promise<void>((resolve) => clock.after(JOIN_PAUSE_MS, resolve));

@@ -19,6 +19,10 @@ export function isDenied(error: unknown): boolean {
   return codeOf(error) === "EACCES";
 }
 
+export function isIoError(error: unknown): boolean {
+  return codeOf(error) === "EIO";
+}
+
 export function isTaken(error: unknown): boolean {
   return codeOf(error) === "EBUSY";
 }
@@ -26,6 +30,11 @@ export function isTaken(error: unknown): boolean {
 function codeOf(error: unknown): unknown {
   return error instanceof Error && "code" in error ? error.code : undefined;
 }
+
+/** The remedy for a damaged data directory. */
+export const repairAdvice: string =
+  "Stop all members and run quorate repair DIR... --output NEW_DIR with their data directories, or restore a backup. " +
+  "If the other members still have a quorum, replace this member instead";
 
 /** `DATA_CORRUPT`: what was durable cannot be read back, and nothing here can make it good. */
 export function corrupt(message: string, cause?: unknown): QuorateError {

@@ -108,6 +108,20 @@ test("a rotten last batch is told from a torn one by the tail hint, once that is
   }
 });
 
+test("any number of batches after the last tail hint can look torn, and their bytes are not cut off", async () => {
+  const machine = new Machine(4);
+  const ends = await logOf(machine, 8);
+  const { path, end } = tail(machine);
+  machine.crash();
+  machine.alter(path, (content) => content.fill(0xaa, (ends[1] ?? 0) + 8, end));
+  const damaged = machine.contentOf(path);
+  const { storage } = await machine.open({ repairable: false });
+  assert.equal(storage.group(0).recovered.entries.length, 2);
+  storage.group(0).write(writeOf(1, { entries: [entry(3, 2)] }));
+  await storage.close();
+  assert.deepEqual(machine.contentOf(path), damaged);
+});
+
 test("a log whose end was lost without a trace is noticed by the tail hint", async () => {
   const machine = new Machine(5);
   const { storage } = await machine.open();

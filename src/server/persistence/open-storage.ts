@@ -1,7 +1,7 @@
 /** Opening a data directory: whose it is, what it holds, and what may be believed of it. */
 import type { Clock, Disk, GroupId, Logger, Random } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
-import { asError, corrupt, isDenied, isTaken, wrongDirectory } from "./fault.ts";
+import { asError, corrupt, isDenied, isTaken, repairAdvice, wrongDirectory } from "./fault.ts";
 import { GroupLog } from "./group-log.ts";
 import { LogGroup } from "./group-storage.ts";
 import {
@@ -16,6 +16,7 @@ import { reaffirm } from "./reaffirm.ts";
 import { type RecoveredGroup, type RecoveredLog, recoverLog } from "./recover.ts";
 import { defaultReusePolicy, type ReusePolicy, removeRecycled } from "./recycled-segments.ts";
 import { sequenceOf } from "./segment.ts";
+import { setAside, setCopyAside } from "./set-aside.ts";
 import { Snapshots } from "./snapshots.ts";
 import type { GroupStorage, Storage, StorageEvents, StorageIdentity } from "./storage.ts";
 import { maxEngineNameBytes, readTail, type Tail, TailFile, tailName } from "./tail.ts";
@@ -124,6 +125,9 @@ async function open(
   for (const [group, { findings }] of groups) {
     for (const finding of findings) logger.warn({ group, directory }, finding);
   }
+  const lastSegment = log.segments.at(-1);
+  if (log.rest === "damaged" && lastSegment !== undefined) await setCopyAside(environment, lastSegment.path);
+  for (const path of loaded.damaged) await setAside(environment, path);
   await snapshots.tidy();
   await removeRecycled(disk, `${directory}/${logName}`);
 
@@ -145,6 +149,8 @@ async function open(
     {
       segments: log.segments.map(({ size, ...segment }) => ({ ...segment, bytes: size })),
       orphans: log.orphans,
+      unusable: log.unusable,
+      endsCleanly: log.rest === "clean",
       sequence: log.sequence,
       batch: log.batch,
       chain: log.chain,
@@ -205,6 +211,12 @@ class MemberStorage implements Storage {
     return group;
   }
 
+  recordRepairable(isRepairable: boolean): void {
+    if (this.#tail.isRepairable === isRepairable) return;
+    this.#tail.isRepairable = isRepairable;
+    this.#wal.hintNow();
+  }
+
   finish(): Promise<void> {
     return this.#wal.finish();
   }
@@ -260,9 +272,7 @@ async function establish(
     return identity;
   }
   if (written === "damaged") {
-    throw corrupt(
-      `the file ${directory}/${identityName} is damaged, and so is its second copy; restore it from a backup`,
-    );
+    throw corrupt(`the file ${directory}/${identityName} is damaged, and so is its second copy. ${repairAdvice}`);
   }
   const names = (await disk.list(directory)).filter((name) => !isIgnoredName(name));
   if (names.includes(stagingName))

@@ -2,7 +2,7 @@
  * Reads what a data directory holds without changing anything in it: for members that will not run again. What is damaged
  * is left out, and said; what nobody may have been told is durable is given out, too.
  */
-import type { GroupId } from "../../environment.ts";
+import type { Disk, GroupId } from "../../environment.ts";
 import { asError, isTaken, wrongDirectory } from "./fault.ts";
 import { identityName, readIdentityFile } from "./identity.ts";
 import { logName, type StorageEnvironment, snapshotsName } from "./open-storage.ts";
@@ -26,15 +26,9 @@ export async function readDirectory(
   directory: string,
   group: GroupId,
 ): Promise<DirectoryContent> {
-  const written = await readIdentityFile(disk, directory);
+  const identity = await readStoredIdentity(disk, directory);
   const known = await readTail(disk, directory);
-  const identity = written === "missing" || written === "damaged" ? known?.identity : written;
-  if (identity === undefined) throw wrongDirectory(`${directory} contains no member data: ${identityName} is missing`);
-  const lock = await disk.lock(directory).catch((error: unknown) => {
-    if (isTaken(error)) throw wrongDirectory(asError(error).message, error);
-    // Where no lock can be made, as on a copy that is read-only, no member runs either.
-    return null;
-  });
+  const lock = await lockForReading(disk, directory);
   try {
     const snapshots = new Snapshots({
       disk,
@@ -59,10 +53,30 @@ export async function readDirectory(
       identity,
       recovered: { state, snapshot, entries, untrusted, findings: [...(findings.get(group) ?? []), ...ofLog] },
       openSnapshot: () => snapshots.open(group),
-      close: async () => lock?.release(),
+      close: () => lock.release(),
     };
   } catch (error) {
-    await lock?.release();
+    await lock.release();
     throw error;
+  }
+}
+
+/** From the identity file or its second copy. @throws QuorateError DATA_DIR if neither is readable */
+export async function readStoredIdentity(disk: Disk, directory: string): Promise<StorageIdentity> {
+  const written = await readIdentityFile(disk, directory);
+  if (written !== "missing" && written !== "damaged") return written;
+  const copy = await readTail(disk, directory);
+  if (copy === null) throw wrongDirectory(`${directory} contains no member data: ${identityName} is ${written}`);
+  return copy.identity;
+}
+
+/** @throws QuorateError DATA_DIR if a member is running in the directory */
+export async function lockForReading(disk: Disk, directory: string): Promise<{ release(): Promise<void> }> {
+  try {
+    return await disk.lock(directory);
+  } catch (error) {
+    if (isTaken(error)) throw wrongDirectory(asError(error).message, error);
+    // No member can run where a lock cannot be created, as on a read-only copy.
+    return { release: () => Promise.resolve() };
   }
 }

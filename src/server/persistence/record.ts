@@ -145,7 +145,7 @@ export function decodeRecord(from: Buffer, at: number, limit: number, segmentSee
 }
 
 /** A cheap look that sorts out zeros and most else, before the checksum is worked out. */
-function looksLikeHeader(from: Buffer, at: number, limit: number): boolean {
+export function looksLikeHeader(from: Buffer, at: number, limit: number): boolean {
   if (at + recordHeaderBytes > limit) return false;
   const type = from[at + 12] ?? 0;
   if (type < RecordType.entry || type > RecordType.commit) return false;

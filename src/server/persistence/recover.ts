@@ -2,11 +2,11 @@
 
 import type { Disk, GroupId } from "../../environment.ts";
 import type { Entry, Position, SnapshotMeta } from "../consensus/engine.ts";
-import { corrupt } from "./fault.ts";
+import { corrupt, repairAdvice } from "./fault.ts";
 import { GroupLog } from "./group-log.ts";
-import { decide, type GroupEvidence } from "./recovery.ts";
+import { decide, type GroupEvidence, type LogEnd } from "./recovery.ts";
 import { type GroupReplay, type Replay, type ReplayedSegment, replay, type SegmentFile } from "./replay.ts";
-import { salvageStates } from "./salvage.ts";
+import { salvageStates } from "./salvage/states.ts";
 import { decodeSegmentHeader, segmentHeaderBytes, sequenceOf } from "./segment.ts";
 import type { StorageIdentity } from "./storage.ts";
 import type { TailHint } from "./tail.ts";
@@ -29,8 +29,12 @@ export interface RecoveredLog {
   readonly unknown: RecoveredGroup;
   /** The segments that hold the log, oldest first. */
   readonly segments: readonly ReplayedSegment[];
-  /** Files that are no part of the log any more. */
+  /** Segments outside the log whose entries a snapshot covers. */
   readonly orphans: readonly string[];
+  /** Segments outside the log that are damaged, or follow or precede damage. They may hold acknowledged entries. */
+  readonly unusable: readonly string[];
+  /** What follows the last valid batch in the last of `segments`. */
+  readonly rest: LogEnd;
   /** What the next segment goes on from. */
   readonly sequence: number;
   readonly batch: number;
@@ -90,11 +94,15 @@ export async function recoverLog(options: RecoverOptions): Promise<RecoveredLog>
   const ids = new Set([...result.groups.keys(), ...snapshots.keys(), ...states.keys()]);
   for (const id of [...ids].sort((one, other) => one - other)) groups.set(id, conclude(id));
   const used = new Set(result.segments.map(({ sequence }) => sequence));
+  const unused = files.filter(({ sequence }) => !used.has(sequence)).map(({ path }) => path);
+  const isIntact = !lost && skipped === "" && [...groups.values()].every(({ untrusted }) => !untrusted);
   return {
     groups,
     unknown: conclude(null),
     segments: result.segments,
-    orphans: files.filter(({ sequence }) => !used.has(sequence)).map(({ path }) => path),
+    orphans: isIntact ? unused : [],
+    unusable: isIntact ? [] : unused,
+    rest: lost ? "damaged" : result.end,
     sequence: files.at(-1)?.sequence ?? 0,
     // Numbers of batches that are lost are not used again, so that an old hint never vouches for new batches.
     batch: Math.max(result.batch, hint?.batch ?? 0),
@@ -189,8 +197,7 @@ function join(found: GroupReplay | undefined, snapshot: SnapshotMeta | null): Jo
 function refusal(directory: string, group: GroupId | null, reasons: readonly string[], place: string): Error {
   const whose = group === null ? "" : ` of group ${group}`;
   return corrupt(
-    `the data${whose} in ${directory} cannot be trusted, and there is no known peer to recover it from: ${reasons.join("; ")}${place}. ` +
-      "Nothing was changed. If the cluster has other members, list them in --initial-cluster. Otherwise save the readable data with " +
-      "quorate backup --data-dir, and restore that, or an earlier backup, into an empty member",
+    `the data${whose} in ${directory} cannot be trusted, and no known peer can repair it: ${reasons.join("; ")}${place}. ` +
+      `Nothing was changed. ${repairAdvice}`,
   );
 }

@@ -3,7 +3,7 @@
 import type { Disk, GroupId } from "../../environment.ts";
 import { unreachable } from "../../errors.ts";
 import type { Entry, EntryKind, Position, SnapshotMeta } from "../consensus/engine.ts";
-import { corrupt } from "./fault.ts";
+import { corrupt, repairAdvice } from "./fault.ts";
 import { GroupLog } from "./group-log.ts";
 import { CheckpointFlag, type FoundRecord, RecordType, ResetKind } from "./record.ts";
 import type { LogEnd } from "./recovery.ts";
@@ -170,7 +170,7 @@ export async function replay(options: ReplayOptions): Promise<Replay> {
         const problem = group.problemWith(record);
         if (problem !== null) {
           throw corrupt(
-            `the batch at byte ${offset} of ${file.path} has valid checksums, but ${problem}. Nothing was changed. Replace this member, or restore a backup`,
+            `the batch at byte ${offset} of ${file.path} has valid checksums, but ${problem}. Nothing was changed. ${repairAdvice}`,
           );
         }
         group.apply(record);

@@ -88,7 +88,7 @@ export interface Rest {
 }
 
 /** Old values in a reused segment could match one checksum by chance, so a header without valid data must be this near. */
-const NEAR_BATCHES = 16;
+export const NEAR_BATCHES = 16;
 
 /** Looks through the rest of a segment, in which batch `number` is missing or bad. */
 export function inspectRest(bytes: Buffer, from: number, limit: number, seed: number, number: number): Rest {

@@ -5,7 +5,7 @@
  * and the same batch may be tried again, after any other the disk cannot be trusted.
  */
 
-import type { Clock, Disk, DiskFile, GroupId, Random } from "../../environment.ts";
+import type { Clock, Disk, DiskFile, GroupId, Logger, Random } from "../../environment.ts";
 import type { Position } from "../consensus/engine.ts";
 import { append } from "./append.ts";
 import { BatchEncoder, commitRecordBytes } from "./batch.ts";
@@ -13,6 +13,7 @@ import { storageFailed } from "./fault.ts";
 import { CheckpointFlag, type LogRecord, RecordType, ResetKind } from "./record.ts";
 import { RecycledSegments, type ReusePolicy } from "./recycled-segments.ts";
 import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } from "./segment.ts";
+import { setAside } from "./set-aside.ts";
 import { type SpareEvents, SpareSegment, zeroPieces } from "./spare.ts";
 import type { StorageIdentity } from "./storage.ts";
 import type { TailHint } from "./tail.ts";
@@ -71,8 +72,12 @@ interface Active {
 export interface ChainStart {
   /** Oldest first; `end`: behind its last good batch. */
   readonly segments: readonly (Sealed & { readonly end: number })[];
-  /** Files that are no part of the log. */
+  /** Segments outside the log, to delete. */
   readonly orphans: readonly string[];
+  /** Segments outside the log, to set aside. */
+  readonly unusable: readonly string[];
+  /** Whether only zeros follow the last good batch. Anything else may be acknowledged data, and is never cut off. */
+  readonly endsCleanly: boolean;
   /** The highest number of a segment, and of a batch, so far; the chain behind the last batch. */
   readonly sequence: number;
   readonly batch: number;
@@ -86,6 +91,7 @@ export interface ChainContext {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;
+  readonly logger: Logger;
   /** Where the segments are. */
   readonly directory: string;
   readonly identity: StorageIdentity;
@@ -104,7 +110,7 @@ export class SegmentChain {
   readonly #checkpoints: Map<GroupId, Checkpoint>;
   readonly #released = new Map<GroupId, number>();
   #resets: readonly GroupId[];
-  #orphans: readonly string[];
+  readonly #leftovers: Pick<ChainStart, "orphans" | "unusable" | "endsCleanly">;
   /** What the first new segment goes on from, until it is made. */
   #goesOnFrom: { sequence: number; offset: number; path: string } | null;
   #active: Active | null = null;
@@ -120,7 +126,7 @@ export class SegmentChain {
     this.#sealed = start.segments.map(({ sequence, path, bytes, highest }) => ({ sequence, path, bytes, highest }));
     const last = start.segments.at(-1);
     this.#goesOnFrom = last === undefined ? null : { sequence: last.sequence, offset: last.end, path: last.path };
-    this.#orphans = start.orphans;
+    this.#leftovers = { orphans: start.orphans, unusable: start.unusable, endsCleanly: start.endsCleanly };
     this.#resets = start.resets;
     this.#sequence = start.sequence;
     this.#batch = start.batch;
@@ -320,15 +326,16 @@ export class SegmentChain {
     return records;
   }
 
-  /** Once a new segment says where the log of the last life ended, what stands behind that end may go. */
+  /** Runs after the first new segment is durable. Until then, the unusable segments are the only evidence of a loss. */
   async #tidy(): Promise<void> {
     const { disk, directory } = this.#context;
+    const { orphans, unusable, endsCleanly } = this.#leftovers;
     const last = this.#goesOnFrom;
     this.#goesOnFrom = null;
-    for (const path of this.#orphans) await disk.remove(path);
-    if (this.#orphans.length > 0) await disk.syncDirectory(directory);
-    this.#orphans = [];
-    if (last === null) return;
+    for (const path of unusable) await setAside(this.#context, path);
+    for (const path of orphans) await disk.remove(path);
+    if (orphans.length > 0) await disk.syncDirectory(directory);
+    if (last === null || !endsCleanly) return;
     const file = await disk.open(last.path, "write");
     try {
       await file.truncate(last.offset);

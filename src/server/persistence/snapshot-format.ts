@@ -69,6 +69,11 @@ export function snapshotHeaderBytes(fixed: Buffer): number | null {
   return aligned(fixedHeaderBytes + members);
 }
 
+/** What is needed to find and verify the blocks, from a header that may be damaged elsewhere. */
+export function unverifiedLayout(fixed: Buffer): { readonly headerBytes: number; readonly nonce: number } {
+  return { headerBytes: aligned(fixedHeaderBytes + fixed.readUInt32LE(56)), nonce: fixed.readUInt32LE(36) };
+}
+
 export function decodeSnapshotHeader(bytes: Buffer): SnapshotHeader | null {
   if (snapshotHeaderBytes(bytes) !== bytes.length) return null;
   if (checksum(bytes.subarray(12), 0) !== bytes.readUInt32LE(8)) return null;

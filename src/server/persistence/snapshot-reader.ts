@@ -144,7 +144,7 @@ export class SnapshotFile implements SnapshotReader {
 }
 
 /** Fewer bytes than asked for stand for a file that was cut: the rest reads as zeros and fails its check. */
-async function readExactly(file: DiskFile, offset: number, length: number): Promise<Buffer> {
+export async function readExactly(file: DiskFile, offset: number, length: number): Promise<Buffer> {
   const bytes = Buffer.alloc(length);
   let done = 0;
   while (done < length) {

@@ -38,12 +38,20 @@ export interface FoundSnapshots {
   /** The newest intact one of each group. */
   readonly newest: ReadonlyMap<GroupId, SnapshotMeta>;
   readonly findings: ReadonlyMap<GroupId, readonly string[]>;
+  /** Paths of newer snapshots that failed verification. */
+  readonly damaged: readonly string[];
+}
+
+/** Null if it is not the name of a published snapshot. */
+export function parseSnapshotName(name: string): { group: GroupId; index: number; epoch: number } | null {
+  const parts = /^(\d+)-(\d+)-(\d+)\.snap$/.exec(name);
+  return parts === null ? null : { group: Number(parts[1]), index: Number(parts[2]), epoch: Number(parts[3]) };
 }
 
 export class Snapshots {
   readonly #context: SnapshotsContext;
   readonly #published = new Map<GroupId, Published>();
-  /** Files that are outdated and still read, being written, or damaged and kept for a look: path and bytes. */
+  /** Files that are outdated and still read, or being written: path and bytes. */
   readonly #others = new Map<string, number>();
   /** One publication at a time. */
   #publishing: Promise<void> = Promise.resolve();
@@ -68,10 +76,11 @@ export class Snapshots {
     const { disk, directory } = this.#context;
     const newest = new Map<GroupId, SnapshotMeta>();
     const findings = new Map<GroupId, string[]>();
+    const damaged: string[] = [];
     const named: { name: string; group: GroupId; index: number }[] = [];
     for (const name of await disk.list(directory)) {
-      const parts = /^(\d+)-(\d+)-(\d+)\.snap$/.exec(name);
-      if (parts !== null) named.push({ name, group: Number(parts[1]), index: Number(parts[2]) });
+      const parts = parseSnapshotName(name);
+      if (parts !== null) named.push({ name, ...parts });
       // Only what `begin` names is an unfinished snapshot. Other files belong to the user.
       else if (/^\d+-\d+-\d+\.[0-9a-f]{8}\.new$/.test(name)) this.#others.set(`${directory}/${name}`, 0);
     }
@@ -91,13 +100,13 @@ export class Snapshots {
         const found = findings.get(group) ?? [];
         found.push(`skipped a snapshot: ${error.message}`);
         findings.set(group, found);
-        this.#others.set(path, 0);
+        damaged.push(path);
       }
     }
-    return { newest, findings };
+    return { newest, findings, damaged };
   }
 
-  /** Removes what `load` found to be of no use: unfinished, outdated and damaged files. */
+  /** Removes the unfinished and outdated files that `load` found. */
   async tidy(): Promise<void> {
     for (const path of this.#others.keys()) await this.#remove(path);
   }

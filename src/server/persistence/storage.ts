@@ -84,6 +84,8 @@ export interface Storage {
   group(id: GroupId): GroupStorage;
   /** Bytes on disk, for status and metrics. */
   readonly bytes: number;
+  /** Stores whether peers can repair this member, for a later start that cannot read the membership. */
+  recordRepairable(isRepairable: boolean): void;
   /**
    * Takes no more writes, and resolves when those that are queued are durable or given up. A full disk gets one more
    * chance; then snapshots that wait for the log fail, so that whoever writes one can end. A disk that hangs is waited

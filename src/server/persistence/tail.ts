@@ -3,8 +3,10 @@
  * a torn write of one leaves the other. A log that ends before it has lost something, where its own end would look like
  * a torn batch. Also carries the identity, as a second copy.
  *
- *     0    4      8         16        24       32        40       48     52  53        85
- *     | hc | form | version | cluster | member | segment | batch  | chain|len| engine ...|      slot 0 at 0, slot 1 at 4096
+ *     0    4      8         16        24       32        40       48     52  53          85           86  88
+ *     | hc | form | version | cluster | member | segment | batch  | chain|len| engine ...| repairable | 0 |
+ *
+ * Slot 0 is at byte 0, slot 1 at 4096. `repairable` is 0 (unknown), 1 (no) or 2 (yes). Version 0.1.0 ignores it and writes 0.
  */
 import type { Disk, DiskFile } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
@@ -32,6 +34,8 @@ export interface Tail {
   readonly version: number;
   readonly identity: StorageIdentity;
   readonly hint: TailHint;
+  /** Whether the other members could repair this one, by the membership at that time. Absent: unknown. */
+  readonly isRepairable?: boolean | undefined;
 }
 
 export function encodeSlot(state: Tail): Buffer {
@@ -49,6 +53,7 @@ export function encodeSlot(state: Tail): Buffer {
     throw new InvariantViolation(`the engine's name ${identity.engine} is longer than 32 bytes`);
   bytes.writeUInt8(engine.length, 52);
   bytes.set(engine, 53);
+  if (state.isRepairable !== undefined) bytes.writeUInt8(state.isRepairable ? 2 : 1, 85);
   bytes.writeUInt32LE(checksum(bytes.subarray(4), state.version % 2), 0);
   return bytes;
 }
@@ -64,7 +69,9 @@ export function decodeSlot(bytes: Buffer, slot: number): Tail | null {
   if (version === null || segment === null || batch === null || nameBytes > maxEngineNameBytes) return null;
   const engine = bytes.toString("utf8", 53, 53 + nameBytes);
   const identity = { clusterId: bytes.readBigUInt64LE(16), memberId: bytes.readBigUInt64LE(24), engine };
-  return { version, identity, hint: { segment, batch, chain: bytes.readUInt32LE(48) } };
+  const tail = { version, identity, hint: { segment, batch, chain: bytes.readUInt32LE(48) } };
+  const repairable = bytes.readUInt8(85);
+  return repairable === 0 ? tail : { ...tail, isRepairable: repairable === 2 };
 }
 
 /** The newer of the slots that are intact, or null. */
@@ -84,26 +91,34 @@ export async function readTail(disk: Disk, directory: string): Promise<Tail | nu
 
 /** Writes the slots in turn. One writing at a time. */
 export class TailFile {
+  /** Stored with each write. */
+  isRepairable: boolean | undefined;
   readonly #file: DiskFile;
   readonly #identity: StorageIdentity;
   #version: number;
 
-  private constructor(file: DiskFile, identity: StorageIdentity, version: number) {
+  private constructor(file: DiskFile, identity: StorageIdentity, last: Tail | null) {
     this.#file = file;
     this.#identity = identity;
-    this.#version = version;
+    this.#version = last?.version ?? 0;
+    this.isRepairable = last?.isRepairable;
   }
 
   /** The caller makes a new file's name durable. */
   static async open(disk: Disk, directory: string, identity: StorageIdentity, last: Tail | null): Promise<TailFile> {
     const file = await disk.open(`${directory}/${tailName}`, "write");
-    return new TailFile(file, identity, last?.version ?? 0);
+    return new TailFile(file, identity, last);
   }
 
   /** @throws DiskError */
   async write(hint: TailHint): Promise<void> {
     this.#version++;
-    const slot = encodeSlot({ version: this.#version, identity: this.#identity, hint });
+    const slot = encodeSlot({
+      version: this.#version,
+      identity: this.#identity,
+      hint,
+      isRepairable: this.isRepairable,
+    });
     await this.#file.writeAndSync([slot], (this.#version % 2) * slotDistance);
   }
 

@@ -5,7 +5,7 @@
  * that does not fit is tried again until it does, in its place in the order. A sync that fails ends it all: what the
  * disk has then is unknown, and asking again may be answered with a lie.
  */
-import type { GroupId, Logger } from "../../environment.ts";
+import type { GroupId } from "../../environment.ts";
 import { asError, isFull, storageFailed } from "./fault.ts";
 import { type ChainContext, type ChainStart, type LogItem, SegmentChain } from "./segment-chain.ts";
 import { retryMs } from "./spare.ts";
@@ -18,7 +18,6 @@ const batchBytes = 4 * 1024 * 1024;
 const hintDelayMs = 1000;
 
 export interface WalContext extends ChainContext {
-  readonly logger: Logger;
   readonly events: StorageEvents;
   readonly tail: TailFile;
 }
@@ -109,6 +108,12 @@ export class Wal {
   /** Gives up disk space that is held only for speed. */
   freeSpace(): void {
     this.#segments.freeSpace();
+  }
+
+  /** Starts to write the tail hint. */
+  hintNow(): void {
+    if (this.#condition.is !== "open") return;
+    this.#hinting = this.#hinting.then(() => this.#writeHint());
   }
 
   /** Poisons the log: nothing further becomes durable. */
@@ -252,8 +257,7 @@ export class Wal {
     this.#hinted = true;
     this.#context.clock.after(hintDelayMs, () => {
       this.#hinted = false;
-      if (this.#condition.is !== "open") return;
-      this.#hinting = this.#hinting.then(() => this.#writeHint());
+      this.hintNow();
     });
   }
 

@@ -1,9 +1,9 @@
-import type { Disk, GroupId } from "../../environment.ts";
-import { CheckpointFlag, RecordType } from "./record.ts";
-import { maxSegmentFileBytes, type SegmentFile } from "./replay.ts";
-import { forEachRecordIn } from "./scan.ts";
-import { segmentHeaderBytes, segmentSeed } from "./segment.ts";
-import { readWhole } from "./whole-file.ts";
+import type { Disk, GroupId } from "../../../environment.ts";
+import { CheckpointFlag, RecordType } from "../record.ts";
+import { maxSegmentFileBytes, type SegmentFile } from "../replay.ts";
+import { forEachRecordIn } from "../scan.ts";
+import { segmentHeaderBytes, segmentSeed } from "../segment.ts";
+import { readWhole } from "../whole-file.ts";
 
 /**
  * The newest engine states that can be proven behind a damaged place. A member that lost entries gets them back from

@@ -1,0 +1,46 @@
+/** Recovers the checksum seed of a segment whose header is damaged, by running a record's checksum backwards. */
+import { decodeRecord, looksLikeHeader, recordHeaderBytes } from "../record.ts";
+import { segmentHeaderBytes } from "../segment.ts";
+
+const CRC32_POLYNOMIAL = 0xedb88320;
+
+/** The seed under which the first intact record with data verifies, or null if there is no such record. */
+export function recoverSegmentSeed(bytes: Buffer): number | null {
+  for (let at = segmentHeaderBytes; at + recordHeaderBytes <= bytes.length; at += 8) {
+    if (!looksLikeHeader(bytes, at, bytes.length)) continue;
+    const recordSeed = seedOfChecksum(bytes.subarray(at + 4, at + recordHeaderBytes), bytes.readUInt32LE(at));
+    // Any header has some seed. The data checksum shows whether it is the real one.
+    const seed = unmix(recordSeed, at / 8);
+    if (decodeRecord(bytes, at, bytes.length, seed).is === "record") return seed;
+  }
+  return null;
+}
+
+/** The inverse of `checksum` in its seed. */
+function seedOfChecksum(data: Uint8Array, result: number): number {
+  let crc = ~result;
+  for (const byte of data.toReversed()) {
+    for (let bit = 0; bit < 8; bit++) crc = crc < 0 ? ((crc ^ CRC32_POLYNOMIAL) << 1) | 1 : crc << 1;
+    crc ^= byte;
+  }
+  return ~crc >>> 0;
+}
+
+/** The inverse of `mix` in its first argument. */
+function unmix(result: number, value: number): number {
+  let hash = Math.imul(unshift(result, 16), inverse(0xc2b2ae35));
+  hash = Math.imul(unshift(hash, 13), inverse(0x85ebca6b)) - 0x3c6ef35f;
+  return unshift(Math.imul(hash ^ value, inverse(0x2c1b3c6d)), 15) >>> 0;
+}
+
+/** Finds x from x ^ (x >>> bits), for shifts of 11 bits or more. */
+function unshift(value: number, bits: number): number {
+  return value ^ ((value ^ (value >>> bits)) >>> bits);
+}
+
+/** The inverse of an odd number modulo 2^32, by Newton's method: each step doubles the correct bits. */
+function inverse(odd: number): number {
+  let result = odd;
+  for (let step = 0; step < 4; step++) result = Math.imul(result, 2 - Math.imul(odd, result));
+  return result;
+}
