@@ -2,6 +2,7 @@
 import type { EngineKind } from "./engine-kind.ts";
 import { type EngineName, engineNames } from "./engine-names.ts";
 import { paxosKind } from "./paxos/kind.ts";
+import { acceptedEpochs as raftAcceptedEpochs } from "./raft/accepted-epochs.ts";
 import { genesis as raftGenesis } from "./raft/genesis.ts";
 import { raftPeek } from "./raft/peek.ts";
 import { Raft } from "./raft/raft.ts";
@@ -12,6 +13,7 @@ const raft: EngineKind = {
   create: (options, start, now) => new Raft(options, start, now),
   genesis: raftGenesis,
   peek: raftPeek,
+  acceptedEpochs: raftAcceptedEpochs,
 };
 
 export type { EngineKind } from "./engine-kind.ts";

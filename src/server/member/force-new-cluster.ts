@@ -9,7 +9,7 @@ import type { Storage } from "../persistence/storage.ts";
 import { readEngineWord, refuseOtherEngine } from "./choose-engine.ts";
 import { GROUP, type MemberOptions } from "./member-options.ts";
 import { replayLog } from "./read-data-directory.ts";
-import { type Seed, seedStorage } from "./seed-storage.ts";
+import { type Seed, seedStorage, soleMemberState } from "./seed-storage.ts";
 
 /** @throws QuorateError DATA_CORRUPT or CONFIG, before any data is changed */
 export async function forceNewCluster(
@@ -67,19 +67,12 @@ async function plan(
     "forcing a new cluster with this member only",
   );
   const { name, advertiseClientUrls: clientUrls, initialAdvertisePeerUrls } = options;
+  const peerUrls = self?.peerUrls ?? initialAdvertisePeerUrls;
   return {
     engine: choice.kind,
     keyspace,
     secret: randomBytes(32).toString("base64url"),
     position: { index: last.index + 1, epoch: Math.max(savedEpoch, last.epoch, snapshot?.epoch ?? 0) + 1 },
-    state: {
-      members: [
-        { id: memberId, name, clientUrls, peerUrls: self?.peerUrls ?? initialAdvertisePeerUrls, isLearner: false },
-      ],
-      removedMembers: [...members.removed().filter((id) => id !== memberId), ...others],
-      // These exclude even the old members that this one never heard of. Format 1 members have no bootstrap ID.
-      bootstrapId: random.uint64() || 1n,
-      requiredFormat: Math.max(2, members.requiredFormat),
-    },
+    state: soleMemberState(members, { id: memberId, name, clientUrls, peerUrls, isLearner: false }, random),
   };
 }

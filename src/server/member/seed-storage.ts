@@ -1,5 +1,5 @@
-/** Starts a member's log from given data with a new membership: for `snapshot restore` and --force-new-cluster. */
-import type { Environment } from "../../environment.ts";
+/** Starts a member's log from given data with a new membership: for `snapshot restore`, `repair` and --force-new-cluster. */
+import type { Environment, Random } from "../../environment.ts";
 import type { Position } from "../consensus/engine.ts";
 import type { EngineKind } from "../consensus/engines.ts";
 import { emptyMembership } from "../consensus/membership.ts";
@@ -9,6 +9,7 @@ import type { Storage } from "../persistence/storage.ts";
 import { withSecret } from "../state-machine/auth/change.ts";
 import type { ImageState } from "../state-machine/image.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
+import type { Member, MemberRegistry } from "../state-machine/members.ts";
 import { GROUP } from "./member-options.ts";
 
 const CHUNK_BYTES = 1 << 20;
@@ -22,6 +23,18 @@ export interface Seed {
   readonly secret?: string;
   /** Replaces these parts of the keyspace. All members become voters. */
   readonly state: Pick<ImageState, "members"> & Partial<ImageState>;
+}
+
+/** Makes `self` the only member, and excludes all others for good. */
+export function soleMemberState(members: MemberRegistry, self: Member, random: Random): Seed["state"] {
+  const known = [...members.removed(), ...members.list().map(({ id }) => id)];
+  return {
+    members: [self],
+    removedMembers: known.filter((id) => id !== self.id),
+    // These exclude even the old members that this one never heard of. Format 1 members have no bootstrap ID.
+    bootstrapId: random.uint64() || 1n,
+    requiredFormat: Math.max(2, members.requiredFormat),
+  };
 }
 
 /**
@@ -68,11 +81,13 @@ async function write(storage: Storage, { engine, keyspace, position, state, secr
   const initial = engine.genesis(snapshot.membership, new Uint8Array(0));
   const group = storage.group(GROUP);
   const writer = await group.beginSnapshot(snapshot);
+  const replace = (old: ImageState): ImageState => ({
+    ...old,
+    auth: withSecret(old.auth, secret ?? keyspace.auth.secret),
+    ...state,
+  });
   try {
-    for (const chunk of keyspace
-      .freeze()
-      .chunks(CHUNK_BYTES, (old) => ({ ...old, auth: withSecret(old.auth, secret ?? keyspace.auth.secret), ...state })))
-      await writer.write(chunk);
+    for (const chunk of keyspace.freeze().chunks(CHUNK_BYTES, replace)) await writer.write(chunk);
   } catch (error) {
     await writer.abort();
     throw error;

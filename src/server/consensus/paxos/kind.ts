@@ -1,5 +1,6 @@
 /** Multi-Paxos as one of the protocols to choose from. */
 import type { EngineKind } from "../engine-kind.ts";
+import { acceptedEpochs } from "./accepted-epochs.ts";
 import { genesis } from "./genesis.ts";
 import { Paxos } from "./paxos.ts";
 import { paxosPeek } from "./peek.ts";
@@ -9,5 +10,6 @@ export const paxosKind: EngineKind = {
   create: (options, start, now) => new Paxos(options, start, now),
   genesis,
   peek: paxosPeek,
+  acceptedEpochs,
   flexibleQuorums: true,
 };

@@ -1,5 +1,6 @@
 /** Zab among the protocols to choose from. */
 import type { EngineKind } from "../engine-kind.ts";
+import { acceptedEpochs } from "./accepted-epochs.ts";
 import { genesis } from "./genesis.ts";
 import { zabPeek } from "./peek.ts";
 import { defaultLimits, type ZabLimits } from "./state.ts";
@@ -12,6 +13,7 @@ export function zabWith(limits: ZabLimits): EngineKind {
     create: (options, start, now) => new Zab(options, start, now, limits),
     genesis,
     peek: zabPeek,
+    acceptedEpochs,
   };
 }
 

@@ -1,0 +1,139 @@
+/** Finds the newest state that several data directories of one cluster still hold together. Changes none of them. */
+import type { Disk, MemberId } from "../../../environment.ts";
+import { QuorateError } from "../../../errors.ts";
+import type { Position } from "../../consensus/engine.ts";
+import type { Engines } from "../../consensus/engines.ts";
+import { readBootstrapId } from "../../persistence/bootstrap-id-file.ts";
+import { wrongDirectory } from "../../persistence/fault.ts";
+import { describeIdentity } from "../../persistence/identity.ts";
+import { lockForReading, readStoredIdentity } from "../../persistence/read-directory.ts";
+import {
+  type StoredSnapshot,
+  salvageSegments,
+  skippingBadSectors,
+  storedSnapshots,
+} from "../../persistence/salvage/directory.ts";
+import { salvageSnapshot } from "../../persistence/salvage/snapshot.ts";
+import { isSetAside } from "../../persistence/set-aside.ts";
+import type { StorageIdentity } from "../../persistence/storage.ts";
+import { readTail } from "../../persistence/tail.ts";
+import { Keyspace, KeyspaceLoader } from "../../state-machine/keyspace.ts";
+import { type EngineChoice, readEngineWord } from "../choose-engine.ts";
+import { GROUP } from "../member-options.ts";
+import { type Candidate, Candidates } from "./candidates.ts";
+import { type Damage, LogReader } from "./read-log.ts";
+
+export interface Salvaged {
+  /** Of the first directory. */
+  readonly identity: StorageIdentity;
+  readonly engine: EngineChoice;
+  /** The newest usable snapshot: its state, position and file. Without one, they are empty, index 0 and null. */
+  readonly keyspace: Keyspace;
+  readonly base: Position;
+  readonly snapshotPath: string | null;
+  /** The merged log after `base`. An index that no directory knows is left out. */
+  readonly entries: readonly Candidate[];
+  /** Members whose logs are known up to their last entry. */
+  readonly complete: ReadonlySet<MemberId>;
+  readonly damage: readonly Damage[];
+}
+
+interface Source {
+  readonly directory: string;
+  readonly identity: StorageIdentity;
+}
+
+/** @throws QuorateError DATA_DIR if a directory is in use, holds no member, or belongs to another cluster */
+export async function salvage(realDisk: Disk, engines: Engines, directories: readonly string[]): Promise<Salvaged> {
+  const disk = skippingBadSectors(realDisk);
+  const sources: Source[] = [];
+  for (const directory of directories) sources.push({ directory, identity: await readStoredIdentity(disk, directory) });
+  const { identity } = await requireOneCluster(disk, sources);
+  const engine = readEngineWord(engines, identity.engine);
+  const locks = [];
+  try {
+    for (const directory of directories) locks.push(await lockForReading(disk, directory));
+    const damage: Damage[] = [];
+    const snapshots = await snapshotsOf(disk, sources);
+    const { keyspace, snapshot } = await loadNewest(disk, snapshots, damage);
+    const candidates = new Candidates(snapshot ?? { index: 0, epoch: 0 });
+    for (const position of snapshots) candidates.addCommitted(position);
+
+    const complete = new Set<MemberId>();
+    for (const source of sources) {
+      const reader = new LogReader(engine.kind, candidates);
+      const durableBatch = (await readTail(disk, source.directory))?.hint.batch ?? 0;
+      let hasLog = false;
+      for await (const segment of salvageSegments(disk, source.directory, source.identity, durableBatch)) {
+        reader.read(segment);
+        hasLog = true;
+      }
+      const found = reader.finish(
+        snapshots.some(({ path }) => path.startsWith(`${source.directory}/`) && isSetAside(path)),
+      );
+      for (const one of found.damage) damage.push(one);
+      if (!hasLog) damage.push({ path: source.directory, what: "it has no log" });
+      else if (found.isEndKnown) complete.add(source.identity.memberId);
+    }
+    const { base } = candidates;
+    const snapshotPath = snapshot?.path ?? null;
+    return { identity, engine, keyspace, base, snapshotPath, entries: candidates.choose(), complete, damage };
+  } finally {
+    for (const lock of locks) await lock.release();
+  }
+}
+
+/** Returns the first source. */
+async function requireOneCluster(disk: Disk, sources: readonly Source[]): Promise<Source> {
+  const [first] = sources;
+  if (first === undefined) throw wrongDirectory("name at least one data directory");
+  const remedy = "pass only directories of one cluster";
+  let bootstrap: { readonly id: bigint; readonly directory: string } | null = null;
+  for (const { directory, identity } of sources) {
+    if (identity.clusterId !== first.identity.clusterId)
+      throw wrongDirectory(
+        `${directory} belongs to ${describeIdentity(identity)}, but ${first.directory} to ${describeIdentity(first.identity)}: ${remedy}`,
+      );
+    const id = await readBootstrapId(disk, directory);
+    if (id === 0n) continue;
+    bootstrap ??= { id, directory };
+    if (id !== bootstrap.id)
+      throw wrongDirectory(
+        `${directory} and ${bootstrap.directory} have different histories, because the cluster was bootstrapped again, repaired or forced in between: ${remedy}`,
+      );
+  }
+  return first;
+}
+
+/** Newest first. */
+async function snapshotsOf(disk: Disk, sources: readonly Source[]): Promise<StoredSnapshot[]> {
+  const all: StoredSnapshot[] = [];
+  for (const { directory, identity } of sources) {
+    const stored = await storedSnapshots(disk, directory, GROUP);
+    all.push(...stored.filter(({ header }) => header === null || header.clusterId === identity.clusterId));
+  }
+  return all.sort((a, b) => b.index - a.index);
+}
+
+async function loadNewest(
+  disk: Disk,
+  snapshots: readonly StoredSnapshot[],
+  damage: Damage[],
+): Promise<{ readonly keyspace: Keyspace; readonly snapshot: StoredSnapshot | null }> {
+  for (const snapshot of snapshots) {
+    const { path, index, header } = snapshot;
+    if (header === null) damage.push({ path, what: "the header is damaged" });
+    const donors = snapshots.filter((other) => other !== snapshot).map((other) => other.path);
+    const replaced = (offset: number): void =>
+      void damage.push({ path, what: `the block ${offset} bytes into its content was restored from other copies` });
+    try {
+      const loader = new KeyspaceLoader();
+      for await (const block of salvageSnapshot(disk, path, donors, replaced)) loader.push(block);
+      return { keyspace: loader.finish(), snapshot };
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      damage.push({ path, what: `the snapshot of entries 1 to ${index} is unusable: ${error.message}` });
+    }
+  }
+  return { keyspace: new Keyspace(), snapshot: null };
+}
