@@ -8,6 +8,7 @@ import { membership } from "./defects/membership.ts";
 import { paxos } from "./defects/paxos.ts";
 import { reads } from "./defects/reads.ts";
 import { recipes } from "./defects/recipes.ts";
+import { repair } from "./defects/repair.ts";
 import { replica } from "./defects/replica.ts";
 import { replication } from "./defects/replication.ts";
 import { server } from "./defects/server.ts";
@@ -27,6 +28,7 @@ export const defects: readonly Defect[] = [
   ...paxos,
   ...zab,
   ...storage,
+  ...repair,
   ...transport,
   ...replica,
   ...keyspace,

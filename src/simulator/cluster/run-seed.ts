@@ -1,6 +1,7 @@
 /** One run of the simulator from a seed: a life with faults, coming to rest, and the verdict of all checkers. */
 import { historyCheckers } from "./checkers/index.ts";
 import { Workload } from "./clients/workload.ts";
+import { damageMajority } from "./faults/majority-damage.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { Liveness } from "./liveness.ts";
 import { drawPlan, type PlanOptions } from "./plan/draw.ts";
@@ -48,6 +49,7 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
     nemesis.start();
     recipes?.start();
     await world.timeline.run(plan.durationMs, () => world.violation !== null);
+    if (world.violation === null && recipes === null) await damageMajority(world);
     if (world.violation === null && plan.recipes?.transactions?.threePhase !== undefined) {
       // The end of a fault must not restart a member during the outage.
       nemesis.end();

@@ -26,11 +26,13 @@ export function damageFile(disk: VirtualDisk, random: SeededRandom, bits: number
   const count = Math.max(1, Math.floor(bits));
   const from = tail?.last ?? 0;
   const start = from + random.below(chosen.bytes - from);
+  // Drawn in advance, because the cached and the durable content must change in the same way.
+  const flips = Array.from({ length: count }, () => ({
+    at: Math.min(chosen.bytes - 1, start + random.below(64)),
+    mask: 1 << random.below(8),
+  }));
   disk.alter(chosen.path, (content) => {
-    for (let bit = 0; bit < count; bit++) {
-      const at = Math.min(chosen.bytes - 1, start + random.below(64));
-      content[at] = (content[at] ?? 0) ^ (1 << random.below(8));
-    }
+    for (const { at, mask } of flips) content[at] = (content[at] ?? 0) ^ mask;
   });
   return `${count} bits of ${chosen.path} rot around ${start}`;
 }

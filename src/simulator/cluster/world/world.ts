@@ -169,7 +169,7 @@ export class World {
   }
 
   /** As quick as a disk of this plan is when nothing is wrong with it. */
-  calmDisk({ machine: { disk } }: Member): void {
+  calmDisk({ machine: { disk } }: Pick<Member, "machine">): void {
     const { writeMs, syncMs } = this.plan.cluster;
     disk.latency = { readMs: [0, writeMs], writeMs: [0, writeMs], syncMs: [syncMs / 10, syncMs] };
   }
