@@ -37,7 +37,7 @@ export const RULES = [
 
   // Too slow for the quick suite.
   ["integration", "{behaviour,behaviour-*,chaos,simulation}"],
-  ["integration", "test/e2e/cli-{dev,hold,serve,services,task-management,transactions,verbs,work}.test.ts"],
+  ["integration", "test/e2e/cli-{dev,hold,repair,serve,services,task-management,transactions,verbs,work}.test.ts"],
   ["integration", "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/shared,sagas/processes}.test.ts"],
   ["integration", "test/dashboard/commands.test.ts"],
   ["integration", "src/server/persistence/rot.test.ts"],

@@ -101,6 +101,11 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       "save, inspect and restore snapshots, like etcdctl and etcdutl",
       async () => (await import("./verbs/snapshot.ts")).addSnapshot,
     ],
+    [
+      "repair",
+      "rebuild a member from damaged data directories",
+      async () => (await import("./repair/command.ts")).addRepair,
+    ],
     ["auth", "enable or disable authentication", async () => (await import("./verbs/users.ts")).addAuth],
     ["user", "manage users", async () => (await import("./verbs/users.ts")).addUser],
     ["role", "manage roles and their permissions", async () => (await import("./verbs/users.ts")).addRole],

@@ -31,13 +31,15 @@ export interface SavedRevision {
  * A revision above those of all earlier clusters. It follows the clock, because with a fixed increment a second restore
  * of the same file would repeat the tokens of the first. For one file it only grows with `nowMs`. See
  * docs/internals/backup.md.
+ * @param flag sets the revision by hand; null if the command has none
  * @throws QuorateError USAGE if the clock is evidently wrong
  */
-export function defaultRevision(saved: SavedRevision, nowMs: number, flag = "--revision"): number {
+export function defaultRevision(saved: SavedRevision, nowMs: number, flag: string | null = "--revision"): number {
   const revision = saved.revision >= LONG_REVISION ? microseconds(nowMs) : clockRevision(nowMs) + offsetOf(saved);
   if (nowMs >= EARLIEST_MS && microseconds(nowMs) <= MAX_BUMPED_REVISION && revision > saved.revision) return revision;
+  const override = flag === null ? "" : `, or pass ${flag} with a number above every fencing token issued so far`;
   throw usageError(
-    `cannot derive a safe revision from the clock (${new Date(nowMs).toISOString()}) for a backup at revision ${saved.revision}: correct the clock, or pass ${flag} with a number above every fencing token issued so far`,
+    `cannot derive a safe revision from the clock (${new Date(nowMs).toISOString()}) for a backup at revision ${saved.revision}: correct the clock${override}`,
   );
 }
 

@@ -1,30 +1,19 @@
 /** Builds one member's data directory from a snapshot file. The same file and flags give every member the same state. */
 import { createHash, createHmac, randomBytes } from "node:crypto";
-import { rm } from "node:fs/promises";
-import { join } from "node:path";
-import type { ClusterId, Disk } from "../../environment.ts";
+import type { ClusterId } from "../../environment.ts";
 import { engines } from "../../server/consensus/engines.ts";
 import { DEFAULT_ENGINE, type InitialCluster, newCluster } from "../../server/member/bootstrap.ts";
 import { chooseEngine, engineWord } from "../../server/member/choose-engine.ts";
 import type { IdentifyOptions } from "../../server/member/identify.ts";
 import { seedStorage } from "../../server/member/seed-storage.ts";
-import { isMissing } from "../../server/persistence/fault.ts";
-import { identityName } from "../../server/persistence/identity.ts";
-import {
-  isIgnoredName,
-  logName,
-  snapshotsName,
-  stagingName,
-  takeDirectory,
-} from "../../server/persistence/open-storage.ts";
-import { tailName } from "../../server/persistence/tail.ts";
 import { ownCommand } from "../../server/state-machine/command.ts";
 import { MAX_BUMPED_REVISION } from "../../server/state-machine/mvcc.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
-import { oneLine, usageError } from "../failure.ts";
+import { usageError } from "../failure.ts";
 import { incompleteWarning } from "./incomplete.ts";
 import { defaultRevision, LONG_REVISION, microseconds, olderRestoreWarning } from "./revision.ts";
 import { loadSnapshot, type SnapshotFile, verifySnapshot } from "./snapshot-reader.ts";
+import { populate, requireEmpty } from "./staging.ts";
 
 export interface SnapshotRestoreOptions extends Omit<IdentifyOptions, "initialClusterState"> {
   readonly skipHashCheck?: boolean;
@@ -51,7 +40,8 @@ export async function restoreSnapshot(path: string, options: SnapshotRestoreOpti
   const choice = chooseEngine(engines, options, DEFAULT_ENGINE, initialCluster.length);
   const engine = engineWord(choice);
   const cluster = newCluster(initialCluster, name, initialAdvertisePeerUrls, initialClusterToken, engine);
-  await requireEmpty(environment.disk, dataDir);
+  const target = { directory: dataDir, flag: "--data-dir" };
+  await requireEmpty(environment.disk, target);
   const file = await verifySnapshot(path, { skipHashCheck });
   if (file.incomplete === true) options.warn(incompleteWarning(path));
   const revision = chooseRevision(file, options);
@@ -67,7 +57,7 @@ export async function restoreSnapshot(path: string, options: SnapshotRestoreOpti
   const secret = createHmac("sha256", keyspace.auth.secret).update(salt).digest("base64url");
   const state = { members: cluster.members };
   const seed = { engine: choice.kind, keyspace, position: { index: 1, epoch: 1 }, state, secret };
-  await populate(environment.disk, dataDir, (staging) =>
+  await populate(environment.disk, target, (staging) =>
     seedStorage(environment, staging, { identity }, async () => seed),
   );
   return { ...cluster, clusterId, revision, keys: keyspace.keyCount };
@@ -108,38 +98,4 @@ function automaticRevision(file: SnapshotFile, { initialCluster, warn }: Snapsho
  */
 function restoredClusterId(fromFlags: ClusterId, { sha256 }: SnapshotFile, revision: number): ClusterId {
   return createHash("sha256").update(sha256).update(`${fromFlags} ${revision}`).digest().readBigUInt64BE(0);
-}
-
-async function requireEmpty(disk: Disk, directory: string): Promise<void> {
-  const names = await disk.list(directory).catch((error: unknown): string[] => {
-    if (isMissing(error)) return [];
-    throw usageError(`--data-dir: ${oneLine(error)}`);
-  });
-  const found = names.find((name) => !isIgnoredName(name) && name !== stagingName);
-  if (found !== undefined)
-    throw usageError(
-      `--data-dir ${directory} is not empty (it contains ${found}): move it aside, or choose another directory`,
-    );
-}
-
-/**
- * Stages the files inside the directory, because a mount point cannot be renamed. Until the identity has moved, a member
- * refuses to start there.
- */
-async function populate(disk: Disk, directory: string, write: (staging: string) => Promise<void>): Promise<void> {
-  const staging = join(directory, stagingName);
-  const clear = (): Promise<void> => rm(staging, { recursive: true, force: true });
-  const lock = await takeDirectory(disk, directory);
-  try {
-    await requireEmpty(disk, directory);
-    await clear();
-    await write(staging);
-    for (const name of [snapshotsName, logName, identityName, tailName]) {
-      await disk.rename(join(staging, name), join(directory, name));
-      await disk.syncDirectory(directory);
-    }
-    await clear();
-  } finally {
-    await lock.release();
-  }
 }

@@ -29,7 +29,7 @@ const mostSegmentBytes = 256 * 1024 * 1024;
 
 export const logName = "log";
 export const snapshotsName = "snapshots";
-/** Where `snapshot restore` writes before it moves its files into place. */
+/** Where `snapshot restore` and `repair` write before they move their files into place. */
 export const stagingName = "quorate-restore.tmp";
 /** What a directory may hold before it is anybody's: left by a start that was cut short. */
 const unfinishedNames: readonly string[] = [newIdentityName, tailName, logName, snapshotsName];
@@ -276,7 +276,9 @@ async function establish(
   }
   const names = (await disk.list(directory)).filter((name) => !isIgnoredName(name));
   if (names.includes(stagingName))
-    throw wrongDirectory(`${directory} holds an unfinished restore: empty it and run quorate snapshot restore again`);
+    throw wrongDirectory(
+      `${directory} holds an unfinished restore or repair: empty it and run quorate snapshot restore or quorate repair again`,
+    );
   const others = allowOtherFiles ? names.filter((name) => !unfinishedNames.includes(name)) : [];
   if (others.length > 0)
     logger.warn({ directory, files: others.slice(0, 10) }, "the new data directory holds unrelated files");

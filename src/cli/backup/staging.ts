@@ -1,0 +1,57 @@
+/** Creates a data directory from a command, so that an interrupted command leaves none that a member would open. */
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import type { Disk } from "../../environment.ts";
+import { isMissing } from "../../server/persistence/fault.ts";
+import { identityName } from "../../server/persistence/identity.ts";
+import {
+  isIgnoredName,
+  logName,
+  snapshotsName,
+  stagingName,
+  takeDirectory,
+} from "../../server/persistence/open-storage.ts";
+import { tailName } from "../../server/persistence/tail.ts";
+import { oneLine, usageError } from "../failure.ts";
+
+export interface Target {
+  readonly directory: string;
+  /** The flag that named it, for errors. */
+  readonly flag: string;
+}
+
+export async function requireEmpty(disk: Disk, { directory, flag }: Target): Promise<void> {
+  const names = await disk.list(directory).catch((error: unknown): string[] => {
+    if (isMissing(error)) return [];
+    throw usageError(`${flag}: ${oneLine(error)}`);
+  });
+  const found = names.find((name) => !isIgnoredName(name) && name !== stagingName);
+  if (found !== undefined)
+    throw usageError(
+      `${flag} ${directory} is not empty (it contains ${found}): move it aside, or choose another directory`,
+    );
+}
+
+/**
+ * Stages the files inside the directory, because a mount point cannot be renamed. Until the identity has moved, a member
+ * refuses to start there.
+ */
+export async function populate<T>(disk: Disk, target: Target, write: (staging: string) => Promise<T>): Promise<T> {
+  const { directory } = target;
+  const staging = join(directory, stagingName);
+  const clear = (): Promise<void> => rm(staging, { recursive: true, force: true });
+  const lock = await takeDirectory(disk, directory);
+  try {
+    await requireEmpty(disk, target);
+    await clear();
+    const result = await write(staging);
+    for (const name of [snapshotsName, logName, identityName, tailName]) {
+      await disk.rename(join(staging, name), join(directory, name));
+      await disk.syncDirectory(directory);
+    }
+    await clear();
+    return result;
+  } finally {
+    await lock.release();
+  }
+}

@@ -1,0 +1,70 @@
+import { existsSync, realpathSync } from "node:fs";
+import { basename, dirname, join, resolve, sep } from "node:path";
+import { engines } from "../../server/consensus/engines.ts";
+import { rebuild } from "../../server/member/repair/rebuild.ts";
+import { salvage } from "../../server/member/repair/salvage.ts";
+import { writeMember } from "../../server/member/repair/write-member.ts";
+import { corrupt } from "../../server/persistence/fault.ts";
+import { nodeEnvironment } from "../../shared/node/environment.ts";
+import { defaultRevision } from "../backup/revision.ts";
+import { populate, requireEmpty } from "../backup/staging.ts";
+import { usageError } from "../failure.ts";
+import { findingLines, resultLines } from "./report.ts";
+
+export interface RepairOptions {
+  readonly output: string;
+  readonly skipMissing: boolean;
+  /** Receives the report, line by line. */
+  readonly say: (line: string) => void;
+}
+
+/**
+ * Resolves to whether the output has every acknowledged write.
+ * @throws QuorateError USAGE or DATA_DIR for unsuitable directories; DATA_CORRUPT if nothing can be recovered
+ */
+export async function repair(directories: readonly string[], options: RepairOptions): Promise<boolean> {
+  const { output, skipMissing, say } = options;
+  const environment = nodeEnvironment();
+  const target = { directory: output, flag: "--output" };
+  const inputs = distinctInputs(directories, output);
+  await requireEmpty(environment.disk, target);
+
+  const salvaged = await salvage(environment.disk, engines, inputs);
+  const rebuilt = rebuild(salvaged, { skipMissing });
+  for (const line of findingLines(salvaged, rebuilt, skipMissing)) say(line);
+  if (rebuilt.applied === 0) {
+    const skip = rebuilt.laterEntries > 0 ? "pass --skip-missing, " : "";
+    throw corrupt(
+      `the start of the log is lost, so nothing was written: add other members' directories, ${skip}or restore a backup`,
+    );
+  }
+
+  const now = Date.now();
+  const safeRevision = (revision: number): number => defaultRevision({ revision, savedAt: now }, now, null);
+  const repaired = await populate(environment.disk, target, (staging) =>
+    writeMember(environment, staging, salvaged, rebuilt, safeRevision),
+  );
+  for (const line of resultLines(output, repaired, rebuilt)) say(line);
+  return rebuilt.isComplete;
+}
+
+/** Drops repeated directories, which would lock each other out, and keeps the output out of all of them. */
+function distinctInputs(directories: readonly string[], output: string): string[] {
+  const byRealPath = new Map<string, string>();
+  for (const directory of directories) {
+    const real = realPathOf(directory);
+    if (`${realPathOf(output)}${sep}`.startsWith(`${real}${sep}`))
+      throw usageError(`--output ${output} would change the input ${directory}: choose a directory outside it`);
+    if (!byRealPath.has(real)) byRealPath.set(real, directory.replace(/(?<=.)\/+$/, ""));
+  }
+  return [...byRealPath.values()];
+}
+
+/** Also for a path whose last parts do not exist yet. */
+function realPathOf(path: string): string {
+  const absolute = resolve(path);
+  const parent = dirname(absolute);
+  return existsSync(absolute) || parent === absolute
+    ? realpathSync(absolute)
+    : join(realPathOf(parent), basename(absolute));
+}
