@@ -2,6 +2,7 @@
 import type { Defect } from "./defect.ts";
 import { coordinator } from "./defects/coordinator.ts";
 import { elections } from "./defects/elections.ts";
+import { fastPaths } from "./defects/fast-paths.ts";
 import { keyspace } from "./defects/keyspace.ts";
 import { leases } from "./defects/leases.ts";
 import { membership } from "./defects/membership.ts";
@@ -40,4 +41,5 @@ export const defects: readonly Defect[] = [
   ...coordinator,
   ...recipes,
   ...work,
+  ...fastPaths,
 ];

@@ -4,7 +4,6 @@
  * shorter.
  */
 import { SeededRandom } from "../src/server/consensus/random.ts";
-import type { FaultKind } from "../src/simulator/cluster/faults/fault.ts";
 import { drawPlan } from "../src/simulator/cluster/plan/draw.ts";
 import { withRecipes } from "../src/simulator/cluster/plan/draw-recipes.ts";
 import { drawCutAtDecision, withTransactions } from "../src/simulator/cluster/plan/draw-transactions.ts";
@@ -20,8 +19,11 @@ import {
 import type { TransactionName } from "../src/simulator/cluster/plan/transaction-plan.ts";
 import type { WorkName } from "../src/simulator/cluster/plan/work-plan.ts";
 import type { OperationMix, WorkloadPlan } from "../src/simulator/cluster/plan/workload-plan.ts";
+import { type FastPathHabitatName, fastPathHabitats } from "./fast-path-habitats.ts";
+import { type Habitat, QUIET } from "./habitat.ts";
 
 export type HabitatName =
+  | FastPathHabitatName
   | "any life"
   | "calls"
   | "power failures"
@@ -39,6 +41,7 @@ export type HabitatName =
   | "broken links"
   | "leases"
   | "moved leaders"
+  | "moved leaders of five"
   | "ends of leases"
   | "watches"
   | "quiet watches"
@@ -58,17 +61,6 @@ export type HabitatName =
   | "three-phase"
   | "sagas";
 
-interface Habitat {
-  /** Only these kinds of faults; absent: as drawn. */
-  readonly faults?: readonly FaultKind[];
-  /** Size of the cluster, between these; absent: as drawn. */
-  readonly members?: readonly [number, number];
-  /** Time with faults, ms, evenly between these. */
-  readonly forMs?: readonly [number, number];
-  /** Changes the plan further; `random` is a stream of the seed's own. */
-  readonly shape?: (plan: Plan, random: SeededRandom) => Plan;
-}
-
 const mixOf = (plan: Plan, mix: Partial<OperationMix>): Plan => ({
   ...plan,
   workload: { ...plan.workload, mix: { ...plan.workload.mix, ...mix } },
@@ -78,6 +70,7 @@ const falls = ["crash", "kill", "stop", "pause", "isolate", "transfer", "partiti
 
 const habitats: Readonly<Record<HabitatName, Habitat>> = {
   "any life": {},
+  ...fastPathHabitats,
 
   /** What clients ask for matters, and little else happens. */
   calls: {
@@ -263,37 +256,8 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
     }),
   },
 
-  /** Leaders that stand still while another is elected, and come back on a late network; and holders that soon let go. */
-  "moved leaders": {
-    faults: [],
-    members: [3, 3],
-    forMs: [10_000, 16_000],
-    shape: (plan, random) => {
-      const { electionMs } = plan.cluster;
-      const faults = Array.from({ length: Math.round(plan.durationMs / 2_500) }, () => ({
-        kind: "migrate" as const,
-        at: random.between(0, plan.durationMs),
-        forMs: electionMs * random.between(1.5, 6),
-        target: random.chance(0.6) ? ("leader" as const) : random.below(plan.cluster.members),
-        other: 0,
-        amount: electionMs * random.between(0, 1.5),
-      }));
-      return {
-        ...plan,
-        faults: faults.toSorted((one, other) => one.at - other.at),
-        workload: {
-          ...plan.workload,
-          ...QUIET,
-          clients: 1,
-          thinkMs: 400,
-          leaseholders: 16,
-          leaseSteps: 1,
-          // Who waits longer asks nobody who was moved a second time.
-          patienceMs: 400,
-        },
-      };
-    },
-  },
+  "moved leaders": movedLeaders(3),
+  "moved leaders of five": movedLeaders(5),
 
   /** Many leases that end, on disks that take long to write that down. */
   "ends of leases": {
@@ -461,6 +425,40 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
   },
 };
 
+/** Leaders that are paused while another is elected, and reconnect late; and lease holders that soon stop renewing. */
+function movedLeaders(members: number): Habitat {
+  return {
+    faults: [],
+    members: [members, members],
+    forMs: [10_000, 16_000],
+    shape: (plan, random) => {
+      const { electionMs } = plan.cluster;
+      const faults = Array.from({ length: Math.round(plan.durationMs / 2_500) }, () => ({
+        kind: "migrate" as const,
+        at: random.between(0, plan.durationMs),
+        forMs: electionMs * random.between(1.5, 6),
+        target: random.chance(0.6) ? ("leader" as const) : random.below(plan.cluster.members),
+        other: members < 5 ? 0 : random.below(members),
+        amount: electionMs * random.between(0, 1.5),
+      }));
+      return {
+        ...plan,
+        faults: faults.toSorted((one, other) => one.at - other.at),
+        workload: {
+          ...plan.workload,
+          ...QUIET,
+          clients: 1,
+          thinkMs: 400,
+          leaseholders: 16,
+          leaseSteps: 1,
+          // Who waits longer asks nobody who was moved a second time.
+          patienceMs: 400,
+        },
+      };
+    },
+  };
+}
+
 /** Programs that do this for each other. Members fall seldom. */
 function working(name: WorkName): Habitat {
   return {
@@ -580,9 +578,6 @@ function withSnapshots(
     workload: { ...plan.workload, ...QUIET, ...asks, valueBytes: 600 },
   };
 }
-
-/** Clients that only read and write. */
-const QUIET = { watchers: 0, readers: 0, leaseholders: 0, lockers: 0 } as const;
 
 /** Segments of the smallest size, and two clients that write this. */
 function inShortFiles(plan: Plan, { thinkMs, valueBytes }: Pick<WorkloadPlan, "thinkMs" | "valueBytes">): Plan {
