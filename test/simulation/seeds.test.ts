@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { simulate } from "./simulate.ts";
+import { fastPathMarks } from "../../src/simulator/cluster/marks.ts";
+import { assertReached, simulate } from "./simulate.ts";
 
 const quorate = fileURLToPath(new URL("../../bin/quorate", import.meta.url));
 const MINUTE_MS = 60_000;
@@ -12,8 +13,10 @@ const MINUTE_MS = 60_000;
 const FIXED = 60;
 const wanted = Number(process.env["QUORATE_TEST_SEEDS"] ?? 0);
 
-test("a fixed batch of seeds keeps every promise", () => {
-  simulate("--seed", "1", "--seeds", String(wanted || FIXED));
+test("a fixed batch of seeds keeps every guarantee, and reaches every fast path of the server", () => {
+  const seeds = wanted || FIXED;
+  const report = simulate("--seed", "1", "--seeds", String(seeds));
+  if (seeds >= FIXED) assertReached(report, fastPathMarks);
 });
 
 test("a failing seed is replayed by the command that was printed", () => {

@@ -22,3 +22,9 @@ export function simulate(...words: readonly string[]): string {
   const found = report.split("\n").filter((line) => TELLING.test(line));
   assert.fail(`quorate simulate ${words.join(" ")} ended with ${run.status ?? run.signal}\n${found.join("\n")}`);
 }
+
+/** Fails unless the report's table of rare paths counts each of these marks at least once. */
+export function assertReached(report: string, marks: readonly string[]): void {
+  const missed = marks.filter((mark) => !new RegExp(`^│ ${mark} +│ [1-9]`, "m").test(report));
+  assert.deepEqual(missed, [], `no seed reached: ${missed.join(", ")}; adjust src/simulator/cluster/plan/`);
+}

@@ -1,7 +1,8 @@
 /** Queues, tasks and schedules on simulated clusters of every engine, with fixed seeds. */
 import { test } from "node:test";
 import { engines } from "../../src/server/consensus/engines.ts";
-import { simulate } from "./simulate.ts";
+import { HANDOFF_MARK } from "../../src/simulator/cluster/work/handoffs.ts";
+import { assertReached, simulate } from "./simulate.ts";
 
 /** Number of seeds per engine; `QUORATE_TEST_WORK_SEEDS` overrides it. */
 const FIXED = 4;
@@ -22,7 +23,9 @@ for (const [engine, seed] of ONCE_BROKEN) {
 }
 
 for (const engine of engines.keys()) {
-  test(`no work is lost on ${engine}, in a fixed batch of seeds`, () => {
-    simulate("--work", "--engine", engine, "--seed", "1", "--seeds", String(wanted || FIXED));
+  test(`no work is lost on ${engine}, in a fixed batch of seeds that reaches direct handoffs`, () => {
+    const seeds = wanted || FIXED;
+    const report = simulate("--work", "--engine", engine, "--seed", "1", "--seeds", String(seeds));
+    if (seeds >= FIXED) assertReached(report, [HANDOFF_MARK]);
   });
 }
