@@ -36,6 +36,9 @@ export function withHandoffs(plan: RecipePlan): RecipePlan {
       prefetch: Math.max(work.prefetch, 3),
       sharedIds: Math.min(work.sharedIds, 0.3),
       ballast: Math.min(work.ballast, 100),
+      // A consumer is then often closed while it has an offer.
+      receiveMs: 25,
+      consumerLifeMs: 2_000,
       steadyFlow: { chance: 0.8, pauseMs: 100 },
     },
   };
@@ -54,6 +57,8 @@ function drawWork(random: SeededRandom): WorkPlan {
     sharedIds: pick(random, [0, 0.3, 0.8]),
     maxLength: pick(random, [null, null, 6]),
     ballast: random.chance(0.1) ? LARGE_BYTES : random.below(100),
+    receiveMs: 300,
+    consumerLifeMs: 6_000,
     steadyFlow: { chance: 0.15, pauseMs: 60 },
   };
 }

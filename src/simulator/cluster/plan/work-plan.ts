@@ -25,6 +25,10 @@ export interface WorkPlan {
   readonly maxLength: number | null;
   /** Bytes that a message has beside what it says. */
   readonly ballast: number;
+  /** The timeout of each `receive`. */
+  readonly receiveMs: number;
+  /** The longest time after which a consumer is closed and replaced. */
+  readonly consumerLifeMs: number;
   /** How often a sender continues with a steady flow of single messages, and the longest pause within it. */
   readonly steadyFlow: { readonly chance: number; readonly pauseMs: number };
 }

@@ -15,10 +15,7 @@ import type { Message } from "./recorder.ts";
 /** Nobody sends while so many messages may be waiting. */
 const MOST_WAITING = 6;
 const MOST_DELAY_MS = 400;
-const RECEIVES_FOR_MS = 300;
 const POLL_MS = 300;
-/** A consumer is closed, and another made, after up to so long. */
-const CONSUMES_FOR_MS = 6_000;
 const AGAIN_MS = 60;
 /** A message is held no longer; or it is not known whether what was written was written. */
 const LOST: readonly string[] = ["FENCED", "SESSION_LOST", "OUTCOME_UNKNOWN"];
@@ -95,12 +92,12 @@ async function replaySome(user: User, name: string): Promise<void> {
 /** Receives all its life, with one consumer after the other. */
 export function consume(name: string): Role {
   return async (user) => {
-    const { visibilityMs, prefetch } = workPlanOf(user);
+    const { visibilityMs, prefetch, consumerLifeMs } = workPlanOf(user);
     const { clock } = user.life;
     const held = visibilityMs === null ? {} : { visibilityMs };
     for (;;) {
       const consumer = queueOf(user, name).consumer({ prefetch, pollMs: POLL_MS, ...held });
-      const until = clock.now() + user.random.between(POLL_MS, CONSUMES_FOR_MS);
+      const until = clock.now() + user.random.between(POLL_MS, consumerLifeMs);
       while (clock.now() < until) {
         for (const delivery of await receive(user, consumer)) {
           work(user, name, delivery).catch((error: unknown) => user.stage.unexpected(user.life, name, error));
@@ -113,7 +110,7 @@ export function consume(name: string): Role {
 
 async function receive(user: User, consumer: Consumer<Message>): Promise<readonly Delivery<Message>[]> {
   try {
-    return await consumer.receive({ max: 1 + user.random.below(3), timeoutMs: RECEIVES_FOR_MS });
+    return await consumer.receive({ max: 1 + user.random.below(3), timeoutMs: workPlanOf(user).receiveMs });
   } catch (error) {
     if (hasCode(error, "TIMEOUT")) return [];
     throw error;
