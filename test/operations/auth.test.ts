@@ -12,6 +12,7 @@ import { SteppedClock } from "../../src/server/member/testing/harness.ts";
 import { temporaryDirectory } from "../../src/server/member/testing/users.ts";
 import { nullLogger } from "../../src/shared/node/logger.ts";
 import { Auth } from "../../src/shared/wire/gen/etcdserverpb/auth_pb.ts";
+import { quorate } from "../e2e/command.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 
@@ -48,6 +49,50 @@ test("a client logs in and writes during a login flood, and all of it is audited
     const source = /"source":"([^"]+)","operation":"Authenticate","verdict":"allowed"/.exec(log)?.[1];
     assert.ok(source !== undefined);
     assert.doesNotMatch(log, new RegExp(`"${source}".*TOO_MANY_REQUESTS`));
+  } finally {
+    await cluster.stop();
+  }
+});
+
+test("a client's watch resumes after authentication is enabled, and fails after a password change", {
+  timeout: 600_000,
+}, async () => {
+  const cluster = await ClusterUnderTest.start({ size: 1, target: "quorate" });
+  try {
+    const { client } = cluster.member(0);
+    const [root, ann] = [
+      { name: "root", password: "one" },
+      { name: "ann", password: "two" },
+    ];
+    for (const user of [root, ann]) {
+      await client.call(Auth.method.userAdd, user, PATIENT);
+      await client.call(Auth.method.userGrantRole, { user: user.name, role: "root" }, PATIENT);
+    }
+    const options = { connectTimeoutMs: 120_000, ...PATIENT };
+    await using writer = await connect(cluster.endpoints, { user: root, ...options });
+    await using reader = await connect(cluster.endpoints, { user: ann, ...options });
+    const watch = reader.store.watch({
+      key: "k",
+      rangeEnd: "",
+      startRevision: 0,
+      prevKv: false,
+      without: [],
+      progress: false,
+    });
+    await watch.ready;
+    const batches = watch[Symbol.asyncIterator]();
+
+    await client.call(Auth.method.authEnable, {}, PATIENT);
+    await writer.kv.put("k", "before");
+    const first = await batches.next();
+    assert.deepEqual(first.done ? [] : first.value.events.map(({ kv }) => kv.value), ["before"]);
+
+    const env = { QUORATE_DIAL_TIMEOUT: "120s", QUORATE_COMMAND_TIMEOUT: "120s" };
+    const flags = ["--endpoints", cluster.endpoints.join(), "--user", "root:one"];
+    const { code, stderr } = await quorate([...flags, "user", "passwd", "ann"], { env, input: "three" });
+    assert.equal(code, 0, stderr);
+    await writer.kv.put("k", "after");
+    await assert.rejects(batches.next(), { code: "UNAUTHENTICATED" });
   } finally {
     await cluster.stop();
   }
