@@ -2,13 +2,16 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { renameSync, writeFileSync } from "node:fs";
+import https from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import { after, suite, type TestContext, test } from "node:test";
 import tls, { type SecureVersion } from "node:tls";
 import { Encryption } from "../../src/shared/node/encryption.ts";
+import { HttpClient } from "../../src/shared/node/http-client.ts";
 import { nullLogger } from "../../src/shared/node/logger.ts";
 import { networkWith } from "../../src/shared/node/network.ts";
 import { RevocationList } from "../../src/shared/node/revocation-list.ts";
+import { Trust } from "../../src/shared/node/trust.ts";
 import { eventually } from "../support/eventually.ts";
 import { type Issued, Pki } from "./tls-fixtures.ts";
 
@@ -107,6 +110,21 @@ suite("ended certificates", { timeout: 600_000 }, () => {
     assert.ok(await echoes(kept));
     pki.crl([], "PEM", crlFile);
     assert.ok(await echoes(dial(t, port, pki.issue("new", { issuer: next }))));
+  });
+
+  test("the HTTP client of the backends trusts an intermediate CA, and resumes no session", async (t) => {
+    const issuer = pki.issue("issuing", { isCa: true });
+    const server = https.createServer(pki.issue("server", { issuer }), ({ socket }, response) => {
+      response.setHeader("connection", "close").end(String((socket as tls.TLSSocket).isSessionReused()));
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    t.after(() => server.close());
+    const client = new HttpClient(Trust.of(issuer.cert).options);
+    const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    for (let n = 0; n < 2; n++) {
+      const { body } = await client.request({ method: "GET", url, timeoutMs: 60_000 });
+      assert.equal(Buffer.from(body).toString(), "false");
+    }
   });
 
   for (const maxVersion of ["TLSv1.2", "TLSv1.3"] satisfies SecureVersion[]) {

@@ -67,7 +67,8 @@ if (process.argv[2] !== "isolated") {
       await using q = await connect("127.0.0.1:2379", PATIENT);
       await using dns = await serveDns(q.services, { host: "0.0.0.0", port: 8600 });
       const dashboard = await serveDashboard({ host: "0.0.0.0", port: 8237 }, { client: q });
-      await assertDualStack(2379, 2380, 2381, 2382, 8237, dns.address.port).finally(() => dashboard.close());
+      t.after(() => dashboard.close());
+      await assertDualStack(2379, 2380, 2381, 2382, 8237, dns.address.port);
       assert.equal(dashboard.url, "http://127.0.0.1:8237/");
       for (const server of ["127.0.0.1:8600", "[::1]:8600"]) {
         const resolver = new Resolver();
@@ -86,6 +87,10 @@ if (process.argv[2] !== "isolated") {
       listenClientUrls: ["http://0.0.0.0:2379", "http://[::1]:2379"],
       listenPeerUrls: ["http://[::1]:2380", "http://0.0.0.0:2380"],
     });
-    await assertDualStack(2379, 2380).finally(stop);
+    try {
+      await assertDualStack(2379, 2380);
+    } finally {
+      await stop();
+    }
   });
 }
