@@ -1,7 +1,9 @@
 /** A certificate that has expired, was revoked or has lost its CA neither keeps a connection nor opens one. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { renameSync, writeFileSync } from "node:fs";
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import https from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import { after, suite, type TestContext, test } from "node:test";
@@ -105,7 +107,8 @@ suite("ended certificates", { timeout: 600_000 }, () => {
     const [kept, ended] = [dial(t, port, pki.issue("kept", { issuer: other })), dial(t, port, own)];
     assert.deepEqual([await echoes(kept), await echoes(ended)], [true, true]);
     replace(crlFile, "damaged");
-    replace(caFile, next.cert + other.cert);
+    // OpenSSL alone would stop at the damaged block.
+    replace(caFile, own.cert.replace(/\n.{8}/, "\n") + next.cert.trim() + other.cert);
     await closed(ended);
     assert.ok(await echoes(kept));
     pki.crl([], "PEM", crlFile);
@@ -125,6 +128,25 @@ suite("ended certificates", { timeout: 600_000 }, () => {
       const { body } = await client.request({ method: "GET", url, timeoutMs: 60_000 });
       assert.equal(Buffer.from(body).toString(), "false");
     }
+  });
+
+  test("a connection stays open under a version 1 root, whatever else the client sends", async (t) => {
+    const [certFile, keyFile, request] = [pki.path(), pki.path(), pki.path()];
+    writeFileSync(keyFile, own.key);
+    execFileSync("openssl", ["req", "-new", "-key", keyFile, "-subj", "/CN=old", "-out", request]);
+    execFileSync("openssl", ["x509", "-req", "-in", request, "-signkey", keyFile, "-out", certFile], { stdio: "pipe" });
+    const root = { certFile, keyFile, key: own.key, cert: readFileSync(certFile, "utf8") };
+    const { cert, key } = pki.custom("client", root, []);
+    // An issuer with the right name, whose key algorithm is unknown.
+    const der = new X509Certificate(root.cert).raw.toString("hex").replace("2a8648ce3d0201", "2a8648ce3d0209");
+    const unknown = new X509Certificate(Buffer.from(der, "hex")).toString();
+    const { port, crlFile } = await serve(t, root);
+    const kept = dial(t, port, { cert: cert + unknown, key, ciphers: "DEFAULT:@SECLEVEL=0" });
+    const ended = dial(t, port, own);
+    assert.deepEqual([await echoes(kept), await echoes(ended)], [true, true]);
+    pki.crl([own], "PEM", crlFile);
+    await closed(ended);
+    assert.ok(await echoes(kept));
   });
 
   for (const maxVersion of ["TLSv1.2", "TLSv1.3"] satisfies SecureVersion[]) {

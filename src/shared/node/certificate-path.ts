@@ -88,9 +88,14 @@ function isCurrent({ validFromDate, validToDate }: X509Certificate): boolean {
 
 /** OpenSSL accepts an anchor without basic constraints if it has version 1, or a key usage that allows signing. */
 function isLegacyRoot(certificate: X509Certificate): boolean {
-  const { extensions } = fieldsOf(certificate);
-  if (extensions.size === 0) return certificate.subject === certificate.issuer;
-  return !extensions.has(BASIC_CONSTRAINTS) && extensions.has(KEY_USAGE);
+  try {
+    const { extensions } = fieldsOf(certificate);
+    if (extensions.size === 0) return certificate.subject === certificate.issuer;
+    return !extensions.has(BASIC_CONSTRAINTS) && extensions.has(KEY_USAGE);
+  } catch {
+    // OpenSSL also reads encodings that are not DER.
+    return false;
+  }
 }
 
 interface Extension {
