@@ -97,7 +97,13 @@ export interface Disk {
    * Takes the directory for this process until it ends or `release` is called.
    * @throws DiskError with code EBUSY if another process has it.
    */
-  lock(directory: string): Promise<{ release(): Promise<void> }>;
+  lock(directory: string, options?: LockOptions): Promise<{ release(): Promise<void> }>;
+}
+
+/** Options of `Disk.lock`. */
+export interface LockOptions {
+  /** Leaves the lock files of dead processes, so that the directory is unchanged after `release`. */
+  readonly keepStale?: boolean;
 }
 
 /** One end of a byte stream between two processes. */

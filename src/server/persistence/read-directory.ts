@@ -73,7 +73,7 @@ export async function readStoredIdentity(disk: Disk, directory: string): Promise
 /** @throws QuorateError DATA_DIR if a member is running in the directory */
 export async function lockForReading(disk: Disk, directory: string): Promise<{ release(): Promise<void> }> {
   try {
-    return await disk.lock(directory);
+    return await disk.lock(directory, { keepStale: true });
   } catch (error) {
     if (isTaken(error)) throw wrongDirectory(asError(error).message, error);
     // No member can run where a lock cannot be created, as on a read-only copy.

@@ -64,6 +64,16 @@ test("another process is refused while the owner lives, also when it is stopped;
   await lock.release();
 });
 
+test("a reader leaves the socket of a killed owner", async (context) => {
+  const directory = directoryFor(context);
+  const { child } = await owner(context, directory);
+  child.kill("SIGKILL");
+  await once(child, "exit");
+  const before = fs.readdirSync(directory);
+  await (await lockDirectory(directory, { keepStale: true })).release();
+  assert.deepEqual([fs.readdirSync(directory), before.length], [before, 1]);
+});
+
 test("of many that start at the same moment never two get it", async (context) => {
   const directory = directoryFor(context);
   for (let round = 0; round < 10; round++) {

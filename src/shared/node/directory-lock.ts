@@ -20,7 +20,7 @@ import net from "node:net";
 import os from "node:os";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import type { DiskError } from "../../environment.ts";
+import type { DiskError, LockOptions } from "../../environment.ts";
 import { diskError } from "./disk-error.ts";
 
 /** The most bytes in a socket's path: 108 on Linux, 104 on macOS, with the closing zero. */
@@ -34,10 +34,13 @@ const noSocketsHere = ["EOPNOTSUPP", "ENOTSUP", "EPERM"];
 const maxRetryDelayMs = 50;
 
 /** @throws DiskError with code EBUSY that names the process which has the directory. */
-export async function lockDirectory(directory: string): Promise<{ release(): Promise<void> }> {
+export async function lockDirectory(
+  directory: string,
+  { keepStale = false }: LockOptions = {},
+): Promise<{ release(): Promise<void> }> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await (process.platform === "win32" ? lockWithPipe(directory) : tryLock(directory));
+      return await (process.platform === "win32" ? lockWithPipe(directory) : tryLock(directory, keepStale));
     } catch (error) {
       if (!hasCode(error, ["EBUSY"]) || attempt === attempts) throw error;
     }
@@ -60,16 +63,16 @@ function hasCode(error: unknown, codes: readonly string[]): boolean {
   return error instanceof Error && "code" in error && typeof error.code === "string" && codes.includes(error.code);
 }
 
-async function tryLock(directory: string): Promise<{ release(): Promise<void> }> {
+async function tryLock(directory: string, keepStale: boolean): Promise<{ release(): Promise<void> }> {
   try {
-    return await tryLockAt(await placeInside(directory), directory);
+    return await tryLockAt(await placeInside(directory), directory, keepStale);
   } catch (error) {
     if (!hasCode(error, noSocketsHere)) throw error;
-    return tryLockAt(await placeElsewhere(directory), directory);
+    return tryLockAt(await placeElsewhere(directory), directory, keepStale);
   }
 }
 
-async function tryLockAt(place: Place, directory: string): Promise<{ release(): Promise<void> }> {
+async function tryLockAt(place: Place, directory: string, keepStale: boolean): Promise<{ release(): Promise<void> }> {
   const own = `${prefix}${process.pid}-${randomBytes(6).toString("hex")}`;
   try {
     const server = await listenOnPath(place.socketPath(own));
@@ -77,7 +80,7 @@ async function tryLockAt(place: Place, directory: string): Promise<{ release(): 
       for (const name of await fs.promises.readdir(place.directory)) {
         if (name === own || !(await isLockSocket(place.directory, name))) continue;
         if (await answers(place.socketPath(name))) throw taken(directory, `process ${name.split("-")[1]}`);
-        await fs.promises.rm(join(place.directory, name), { force: true });
+        if (!keepStale) await fs.promises.rm(join(place.directory, name), { force: true });
       }
       // Between bind and listen a socket refuses connections, so a competitor may have removed ours as stale.
       if (!(await isLockSocket(place.directory, own))) throw taken(directory, "another process");

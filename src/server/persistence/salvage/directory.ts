@@ -126,7 +126,7 @@ export function skippingBadSectors(disk: Disk): Disk {
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),
     syncDirectory: (directory) => disk.syncDirectory(directory),
-    lock: (directory) => disk.lock(directory),
+    lock: (directory, options) => disk.lock(directory, options),
   };
 }
 
