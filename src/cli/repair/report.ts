@@ -34,9 +34,10 @@ export function findingLines(salvaged: Salvaged, rebuilt: Rebuilt, skipMissing: 
 export function resultLines(output: string, { identity, member }: RepairedMember, rebuilt: Rebuilt): string[] {
   const { keyCount, revision } = rebuilt.keyspace;
   const cluster = `${rebuilt.isComplete ? "" : "the new "}cluster ${hexId(identity.clusterId)}`;
+  const urls = member.peerUrls.length === 0 ? "" : ` at ${member.peerUrls.join(",")}`;
   return [
     `wrote ${counted(keyCount)} to ${output}: ${cluster}, revision ${revision}`,
-    `its only member is ${nameOf(member)} at ${member.peerUrls.join(",")}: start it with that directory, then add the others with empty ones`,
+    `its only member is ${nameOf(member)}${urls}: start it with that directory, and add any others with empty ones`,
   ];
 }
 

@@ -326,7 +326,7 @@ export class SnapshotReader {
     return new QuorateError(
       "SNAPSHOT_DAMAGED",
       GrpcStatus.dataLoss,
-      `the snapshot is damaged: ${detail} (block ${this.#blocks}); remove it, so that an older one or a peer's is used`,
+      `the snapshot is damaged: ${detail} (block ${this.#blocks}); keep the file, and recover from other members or a backup`,
       { cause },
     );
   }
