@@ -20,6 +20,15 @@ function complaint(text: string): string {
 }
 
 describe("templates", () => {
+  test("keep each line ending, also beside tags that trim and in code", () => {
+    assert.equal(render("a\r\n<%= 1 + 1 %>\r\nb\nc\rd\\r\\\r\n"), "a\r\n2\r\nb\nc\rd\\r\\\r\n");
+    const template =
+      "<% // note\nfor (const one of list()) {\n-%>\n\n<%= one %>\n\n<%- } _%>\n \nend <%= `x\ny`.length\n%>\n";
+    assert.equal(render(template), "\na\n\nb\nend 3\n");
+    assert.equal(render(template.replaceAll("\n", "\r\n")), "\r\na\r\n\r\nb\r\nend 3\r\n");
+    assert.match(complaint("a\r\nb\r\n<%= nothing() %>\r\n"), /^web.eta:3: /);
+  });
+
   test("print what they are told, as it is, and keep their lines", () => {
     assert.equal(render("x <%= list()[0] %>\ny"), "x a\ny");
     assert.equal(

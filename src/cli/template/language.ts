@@ -12,6 +12,19 @@ import { readTextFile } from "../../shared/node/text-reader.ts";
 
 const MAX_TEMPLATE_BYTES = 4 * 1024 * 1024;
 
+/** Stands for CR while eta parses. It consists of white space, which `_%>` trims and code may contain. */
+const CR = "\u2000\u200a\u205f\u2001\u3000";
+
+/** eta turns each line ending of a template's text into LF. Those that `-%>` and `<%-` remove are left to it. */
+const KEEP_CARRIAGE_RETURNS = {
+  processTemplate: (text: string): string => text.replace(/(?<!-%>)\r(?!\n?<%-)/g, CR),
+  processAST: (blocks: (string | { t: string; val: string })[]): (string | { t: string; val: string })[] =>
+    // Text blocks are already escaped for a string literal.
+    blocks.map((block) =>
+      typeof block === "string" ? block.replaceAll(CR, "\\r") : { ...block, val: block.val.replaceAll(CR, "\r") },
+    ),
+};
+
 /** What templates can call: each is a name in them. */
 export type Vocabulary = Readonly<Record<string, unknown>>;
 
@@ -49,6 +62,7 @@ export function compileTemplate(source: string, text: string, names: readonly st
     debug: true,
     autoFilter: true,
     filterFunction: printed,
+    plugins: [KEEP_CARRIAGE_RETURNS],
     // `var`, so that a template may declare the same names itself.
     functionHeader: `var {${names.join(",")}}=it;`,
   });
