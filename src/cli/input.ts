@@ -1,4 +1,5 @@
 /** Reads values, messages and task input from standard input, each within its size limit. */
+import { isUtf8 } from "node:buffer";
 import { Readable } from "node:stream";
 import { requestOverClientLimit } from "../client/connection/request-size.ts";
 import { hasCode } from "../client/kv/wait.ts";
@@ -36,9 +37,26 @@ export function readMessage(terminal: Terminal): Promise<Buffer> {
   return readStdin(terminal, MESSAGE_LIMIT);
 }
 
-/** One message per line. All lines are read first, so that bad input sends nothing. */
-export async function readMessageLines(terminal: Terminal): Promise<readonly string[]> {
-  const source = Readable.from(await bufferLines(terminal));
+/** One message per line. Input in an 8-bit encoding other than UTF-8 is split at LF, and otherwise unchanged. */
+export async function readMessageLines(terminal: Terminal): Promise<readonly (string | Buffer)[]> {
+  const bytes = await bufferLines(terminal);
+  // A byte order mark or a NUL byte at the start means Unicode text, in which invalid bytes are damage.
+  const isUnicode = /^(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff|[^]?\0)/.test(bytes.toString("latin1", 0, 3));
+  if (isUnicode || isUtf8(bytes)) return await decodeLines(bytes);
+  const lines = bytes.toString("latin1").replace(/\n$/, "").split("\n");
+  const tooLong = lines.findIndex(({ length }) => length > MESSAGE_LIMIT.maxBytes);
+  if (tooLong !== -1) throw inputTooLarge(`${STDIN}, line ${tooLong + 1}`, MESSAGE_LIMIT);
+  warn(terminal, `${STDIN} is not valid UTF-8, so its lines are sent as bytes; consumers cannot read them as text`);
+  return lines.map((line) => Buffer.from(line, "latin1"));
+}
+
+/** All lines are read first, so that bad input sends nothing. */
+export async function readTextLines(terminal: Terminal): Promise<readonly string[]> {
+  return await decodeLines(await bufferLines(terminal));
+}
+
+async function decodeLines(bytes: Buffer): Promise<readonly string[]> {
+  const source = Readable.from([bytes]);
   const lines: string[] = [];
   for await (const line of readLines(source, STDIN, MESSAGE_LIMIT)) lines.push(line);
   if (lines.length === 1 && lines[0]?.includes("\r") === true)
@@ -47,7 +65,7 @@ export async function readMessageLines(terminal: Terminal): Promise<readonly str
 }
 
 /** Applies the limits to the raw bytes, which take a fraction of the time and memory of decoded lines. */
-async function bufferLines(terminal: Terminal): Promise<readonly Uint8Array[]> {
+async function bufferLines(terminal: Terminal): Promise<Buffer> {
   checkKnownSize(terminal, LINES_LIMIT);
   const chunks: Uint8Array[] = [];
   let size = 0;
@@ -60,25 +78,30 @@ async function bufferLines(terminal: Terminal): Promise<readonly Uint8Array[]> {
     if (count > MAX_LINES) throw usageError(`${STDIN} is over the limit of ${MAX_LINES} lines; ${LINES_LIMIT.remedy}`);
     chunks.push(bytes);
   }
-  return chunks;
+  return Buffer.concat(chunks);
 }
 
 /** The JSON in an argument, or on standard input if the argument is `-`. */
 export async function readJsonArgument(terminal: Terminal, name: string, argument: string): Promise<Json> {
-  if (argument !== "-") return parseExactJson(argument, name);
-  return parseExactJson(decodeText(await readMessage(terminal), STDIN), STDIN);
+  if (argument !== "-") return parseJson(terminal, argument, name);
+  return parseJson(terminal, decodeText(await readMessage(terminal), STDIN), STDIN);
 }
 
 /**
  * The JSON on standard input, or null if there is none. Scripts often inherit a standard input that stays open or that
- * belongs to a `while read` loop, so this does not wait indefinitely, and leaves a partly read file alone.
+ * belongs to a `while read` loop, so this does not wait indefinitely, and leaves the input of a loop alone.
  */
 export async function readOptionalJson(terminal: Terminal): Promise<Json> {
   if (!(await hasOwnInput(terminal))) return null;
   const text = decodeText(await readMessage(terminal), STDIN);
   try {
-    return text.trim() === "" ? null : parseExactJson(text, STDIN);
+    return text.trim() === "" ? null : parseJson(terminal, text, STDIN);
   } catch (error) {
+    // Such as the lines that git sends to a hook. Text that starts like JSON was meant as the input.
+    if (terminal.stdinControl?.sharing() === "inherited" && !/^\s*[{["']|^\s*-?[\d.]+\s*$/.test(text)) {
+      warnUnused(terminal, "is inherited and is not JSON");
+      return null;
+    }
     throw usageError(`${oneLine(error)} (to leave ${STDIN} unread, pass null as the input)`);
   }
 }
@@ -93,7 +116,7 @@ async function hasOwnInput(terminal: Terminal): Promise<boolean> {
   const { stdinControl } = terminal;
   if (stdinControl === undefined) return true;
   const skip = (reason: string): false => {
-    warn(terminal, `${STDIN} ${reason}, so the input is null; pass - as the input to read it, or null to ignore it`);
+    warnUnused(terminal, reason);
     return false;
   };
   const source = stdinControl.source();
@@ -106,10 +129,19 @@ async function hasOwnInput(terminal: Terminal): Promise<boolean> {
       return source.offset === 0 || source.offset >= source.size || skip("was partly read by another command");
     case "pipe":
     case "socket": {
+      if (stdinControl.sharing() === "read by a shell") return skip("is being read by the calling shell");
       const timeoutMs = FIRST_BYTE_TIMEOUT_MS[source.kind];
       return (await stdinControl.becomesReadable(timeoutMs)) || skip(`had no data for ${formatDuration(timeoutMs)}`);
     }
   }
+}
+
+function parseJson(terminal: Terminal, text: string, name: string): Json {
+  return parseExactJson(text, name, (message) => warn(terminal, message));
+}
+
+function warnUnused(terminal: Terminal, reason: string): void {
+  warn(terminal, `${STDIN} ${reason}, so the input is null; pass - as the input to read it, or null to ignore it`);
 }
 
 async function readStdin(terminal: Terminal, limit: SizeLimit): Promise<Buffer> {

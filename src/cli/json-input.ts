@@ -1,23 +1,29 @@
-/** Parses JSON from users, and rejects what `JSON.parse` would change silently. */
+/** Parses JSON from users, and reports what `JSON.parse` would change silently. */
 import { oneLine, usageError } from "./failure.ts";
 import type { Json } from "./format/json.ts";
 
 /** Values are encoded recursively; much deeper nesting overflows the stack. */
 const MAX_DEPTH = 1_000;
 
-/** @throws QuorateError `USAGE` for invalid JSON, a duplicate key, or a number that does not survive as a double */
-export function parseExactJson(text: string, name: string): Json {
+/**
+ * @param warn is told of the first duplicate key or rounded fraction
+ * @throws QuorateError `USAGE` for invalid JSON, or an integer or exponent that does not survive as a double
+ */
+export function parseExactJson(text: string, name: string, warn: (message: string) => void): Json {
   try {
-    checkTokens(text, name);
-    return JSON.parse(text) as Json;
+    const change = checkTokens(text, name);
+    const value = JSON.parse(text) as Json;
+    if (change !== null) warn(change);
+    return value;
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     throw usageError(`${name} must be JSON, such as 7, '"text"' or '{"file":"a.png"}': ${oneLine(error)}`);
   }
 }
 
-/** Leaves syntax errors to `JSON.parse`. */
-function checkTokens(text: string, name: string): void {
+/** Returns a warning, or null. Leaves syntax errors to `JSON.parse`. */
+function checkTokens(text: string, name: string): string | null {
+  let change: string | null = null;
   const token = /["{}[\]:]|-?\d+(?:\.\d+)?(?:e[+-]?\d+)?/gi;
   /** The keys of each open object; null for an array. */
   const open: (Set<unknown> | null)[] = [];
@@ -33,19 +39,27 @@ function checkTokens(text: string, name: string): void {
     } else if (word === "}" || word === "]") {
       open.pop();
     } else if (word === ":") {
-      if (lastString === null) return;
-      addKey(open.at(-1), lastString, name);
+      if (lastString === null) return null;
+      if (!addKey(open.at(-1), lastString))
+        change ??= `${name} has the key ${lastString} twice in one object; the later value is used`;
       lastString = null;
     } else if (!isExact(word)) {
-      throw usageError(`${name} has the number ${word}, which would become ${Number(word)}; write it as a string`);
+      const value = Number(word);
+      const message = `${name} has the number ${word}, which would become ${value}; write it as a string`;
+      // Digits that an integer loses make it another ID or amount. A long fraction, as bc prints, is only rounded.
+      if (!word.includes(".") || value === 0 || Math.abs(value) > Number.MAX_SAFE_INTEGER) throw usageError(message);
+      change ??= `${name} has the number ${word}, which is rounded to ${value}`;
     }
   }
+  return change;
 }
 
-function addKey(keys: Set<unknown> | null | undefined, literal: string, name: string): void {
+/** False if the object has the key already. */
+function addKey(keys: Set<unknown> | null | undefined, literal: string): boolean {
   const key: unknown = JSON.parse(literal);
-  if (keys?.has(key) === true) throw usageError(`${name} has the key ${literal} twice in one object; remove one`);
+  const isNew = keys?.has(key) !== true;
   keys?.add(key);
+  return isNew;
 }
 
 function endOfString(text: string, from: number): number {

@@ -2,6 +2,7 @@
 import { fstatSync, readFileSync } from "node:fs";
 import { isatty } from "node:tty";
 import { ExitWith, exitCodeOfSignal } from "./failure.ts";
+import { type StdinSharing, stdinSharing } from "./stdin-sharing.ts";
 
 export type StdinSource =
   | { readonly kind: "terminal" | "pipe" | "socket" | "device" }
@@ -10,13 +11,15 @@ export type StdinSource =
 
 export interface StdinControl {
   source(): StdinSource;
+  /** Which other process has the same standard input. */
+  sharing(): StdinSharing;
   /** Waits for data or end of input. If neither arrives in time, closes standard input and returns false. */
   becomesReadable(timeoutMs: number): Promise<boolean>;
   /** Yields the bytes typed on a terminal, without echo. `prompt` is called once echo is off. */
   readHidden(prompt: () => void): AsyncIterable<Uint8Array>;
 }
 
-export const processStdin: StdinControl = { source, becomesReadable, readHidden };
+export const processStdin: StdinControl = { source, sharing: stdinSharing, becomesReadable, readHidden };
 
 function source(): StdinSource {
   if (isatty(0)) return { kind: "terminal" };

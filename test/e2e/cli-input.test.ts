@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -76,6 +76,24 @@ describe("task input", () => {
     const loop = "seq 2 > ids; while read id; do quorate task submit echo --wait 2>/dev/null; done < ids";
     assert.equal(await shell(loop), "null\nnull\n");
   });
+
+  test("is not taken from the pipe of a `while read` loop, but from a pipe inside it", linuxOnly, async () => {
+    const submit = "quorate task submit echo --wait";
+    const output = await shell(`seq 2 | while read id; do ${submit}; echo $id | ${submit}; done`);
+    assert.match(output, /^(?:.*warning: standard input is being read by the calling shell.*\nnull\n\d\n){2}$/);
+    assert.deepEqual(output.match(/^\d$/gm), ["1", "2"]);
+  });
+
+  test("is taken through a wrapper script, unless a script or the shell reads the pipe", linuxOnly, async () => {
+    const submit = '"$NODE" "$BIN" task submit echo --wait 2>/dev/null';
+    writeFileSync(join(cwd, "wrapper"), `${submit}\ntrue\n`);
+    writeFileSync(join(cwd, "loop"), `cd /\nwhile IFS= read -r id; do ${submit}; done\n`);
+    writeFileSync(join(cwd, "piped"), `${submit}\necho rest\n`);
+    assert.equal(await shell("echo 7 | sh wrapper"), "7\n");
+    assert.equal(await shell("echo refs/heads/main 0a1b | sh wrapper"), "null\n");
+    assert.equal(await shell("seq 2 | bash loop"), "null\nnull\n");
+    assert.equal(await shell("cat piped | bash"), "null\nrest\n");
+  });
 });
 
 test("text input is decoded, or rejected with its line", async () => {
@@ -86,6 +104,11 @@ test("text input is decoded, or rejected with its line", async () => {
   const { stderr } = await quorate(["txn"], { env, input: Buffer.from('\nput city "Köln"\n', "latin1") });
   assert.match(stderr, /line 2: not valid UTF-8/);
   assert.equal(await q.kv.get("city"), null);
+});
+
+test("--lines sends lines that are not UTF-8 unchanged", async () => {
+  await succeeds("queue send latin --lines --order-key k", Buffer.from("K\xf6ln\nb\n", "latin1"));
+  assert.equal(await succeeds("queue receive latin --max 2"), "K\xf6ln\nb\n");
 });
 
 test("--lines sends every line of an input that takes several batches", async () => {

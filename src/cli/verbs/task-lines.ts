@@ -6,7 +6,7 @@ import { withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";
 import { table } from "../format/table.ts";
-import { readMessageLines, STDIN } from "../input.ts";
+import { readTextLines, STDIN } from "../input.ts";
 import { parseExactJson } from "../json-input.ts";
 import { type Terminal, warn } from "../terminal.ts";
 import { jsonText, safe, tabbed } from "./work-words.ts";
@@ -19,10 +19,15 @@ export async function submitLines(
   options: SubmitOptions,
 ): Promise<void> {
   const { idField } = command.opts<{ readonly idField?: string }>();
-  const submissions = (await readMessageLines(terminal)).flatMap((line, at): TaskSubmission<Json>[] => {
+  let hasWarned = false;
+  const warnFirst = (message: string): void => {
+    if (!hasWarned) warn(terminal, message);
+    hasWarned = true;
+  };
+  const submissions = (await readTextLines(terminal)).flatMap((line, at): TaskSubmission<Json>[] => {
     if (line.trim() === "") return [];
     const where = `line ${at + 1} of ${STDIN}`;
-    const input = parseExactJson(line, where);
+    const input = parseExactJson(line, where, warnFirst);
     return [{ ...options, input, ...(idField === undefined ? {} : { id: idOf(input, idField, where) }) }];
   });
   if (submissions.length === 0) warn(terminal, `${STDIN} has no lines of JSON, so no tasks are submitted`);
