@@ -5,9 +5,9 @@ import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { httpParticipant, json, participantHandler, saga, storeBarrier, storeParticipant } from "../../src/core.ts";
+import { httpParticipant, json, participantHandler, storeParticipant } from "../../src/core.ts";
 import { join } from "../work/program.ts";
-import { assertInvalid, captureWarnings, untyped } from "./support.ts";
+import { assertInvalid, untyped } from "./support.ts";
 
 const LONE = "cut \ud83d";
 const NOT_JSON: readonly unknown[] = [
@@ -16,10 +16,7 @@ const NOT_JSON: readonly unknown[] = [
   1n,
   new Map([[1, 2]]),
   new Set([1]),
-  Uint8Array.of(1),
-  Buffer.of(1),
   new ArrayBuffer(1),
-  [1, undefined],
   new Date(Number.NaN),
   /a/,
   new Error("a"),
@@ -42,7 +39,6 @@ test("lone surrogates are rejected wherever text is stored as UTF-8", async () =
     () => q.kv.namespace(LONE),
     () => q.kv.if({ key: "k", value: LONE }),
     () => q.lock(LONE),
-    () => q.lock("a", { label: LONE }),
     () => q.lock("a", { prefix: LONE }),
     () => q.election("a").campaign(LONE),
     () => q.rankedElection("a").campaign({ number: 1, value: LONE }),
@@ -55,7 +51,6 @@ test("lone surrogates are rejected wherever text is stored as UTF-8", async () =
     () => q.topic("a").publishAll([LONE]),
     () => q.tasks.type("a").submit(null, { id: LONE }),
     () => q.schedules.put(LONE, { task: "a", everyMs: 1_000 }),
-    () => q.sagas.type("a").handle("s").cancel({ reason: LONE }),
     () => q.services.register({ service: "a", id: LONE, address: "a.test", port: 1 }),
   ];
   for (const call of calls) await assertInvalid(() => world.play(Promise.resolve(call())), "lone surrogate at index 4");
@@ -95,51 +90,18 @@ test("what JSON cannot represent is rejected before anything is written", async 
   await assertInvalid(() => json().encode({ items: [{ price: Number.NaN }] }), "NaN at .items[0].price");
 });
 
-test("results, checkpoints, progress and step outputs that JSON cannot represent fail the work", async () => {
-  const world = new MemoryWorld();
-  const { q } = join(world);
-  const type = q.tasks.define("a", ([how, at]: ["result" | "checkpoint" | "progress", number], context) =>
-    how === "result" ? NOT_JSON[at] : context[how](NOT_JSON[at]),
-  );
-  type.start();
-  const sagas = q.sagas.define("a", saga<number>().step("a", { run: (at) => NOT_JSON[at] }));
-  for (const at of NOT_JSON.keys()) {
-    for (const how of ["result", "checkpoint", "progress"] as const) {
-      const task = await world.play(type.submit([how, at]));
-      await assert.rejects(world.play(task.result()), { code: "TASK_FAILED", message: /is not a JSON value/ });
-    }
-    const run = await world.play(sagas.start(at));
-    await assert.rejects(world.play(run.result()), { code: "SAGA_COMPENSATED", message: /is not a JSON value/ });
-    await assertInvalid(
-      () => world.play(storeBarrier(q.kv, "a").once("a/run", () => NOT_JSON[at])),
-      "is not a JSON value",
-    );
-  }
-});
-
-test("a handler that returns a library's object succeeds with one warning", async (t) => {
-  const warnings = captureWarnings(t);
-  const world = new MemoryWorld();
-  const type = join(world).q.tasks.define("a", () => new Response("sent"));
-  type.start();
-  for (const round of [1, 2]) assert.deepEqual(await world.play((await world.play(type.submit(round))).result()), {});
-  assert.deepEqual(warnings, [
-    "task: its result is a Response that loses data when stored as JSON: return plain data, or nothing",
-  ]);
-});
-
-test("HTTP participants check request and response bodies", async () => {
+test("HTTP participants reject a request body that JSON would empty, but no response", async () => {
   const secret = "0123456789abcdef";
   const stock = storeParticipant("stock", join(new MemoryWorld()).q.kv);
   const handler = participantHandler(stock, {
     secret,
-    work: (_handle, { body }) => (body === "map" ? new Map([[1, 2]]) : body),
+    work: (_handle, { body }) => (body === "map" ? { id: 1n, map: new Map([[1, 2]]) } : body),
   });
   const fetch = (url: string, init: RequestInit): Promise<Response> => handler(new Request(url, init));
   const { handle } = await httpParticipant("stock", new URL("http://stock.test"), { secret, fetch }).begin("t", {});
   for (const value of NOT_JSON) await assertInvalid(() => handle.call("/", value), "body is not a JSON value");
   assert.equal(await handle.call("/", LONE), LONE);
-  await assertInvalid(() => handle.call("/", "map"), "result is not a JSON value");
+  assert.deepEqual(await handle.call("/", "map"), { id: "1", map: {} });
 });
 
 test("JSON values, toJSON, undefined properties and class instances are written as JSON.stringify writes them", () => {

@@ -207,7 +207,7 @@ for (const [call, names] of CALLS) {
       world.play(Promise.resolve(call(untyped(path.reduceRight((inner, key) => ({ [key]: inner }), value)))));
     for (const name of names.split(" ")) {
       const path = name.split(".");
-      await assertInvalid(() => run(path, "500"), `${name} is "500": give`);
+      await assertInvalid(() => run(path, "5s"), `${name} is "5s": give`);
       await assertInvalid(() => run(path, Number.NaN), `${name} is NaN: give`);
       await assertInvalid(() => run(path, -1.5), `${name} is -1.5: give`);
       const last = path.at(-1) ?? "";
@@ -224,12 +224,18 @@ const MISTAKES: readonly (readonly [() => unknown, string])[] = [
   [() => q.multiLock(untyped("ab")), 'names is "ab"'],
   [() => q.lock("a").run(untyped(undefined)), "use is undefined"],
   [() => q.lock("a").acquire(untyped(5_000)), "options is 5000"],
+  [() => q.kv.put("k", "v", untyped(60)), "options is 60"],
+  [() => tasks.submit(null, untyped("id-1")), 'options is "id-1"'],
+  [() => tasks.removeFailed(untyped(1)), "options is 1"],
+  [() => q.tasks.type("a", untyped({ retry: false })), "retry is false"],
+  [() => q.kv.put("k", "v", untyped({ lease: false })), "lease is false"],
+  [() => q.semaphore("a", untyped({ permits: "" })), 'permits is ""'],
   [() => q.lock("a").acquire(untyped(lock.signal)), "options is an AbortSignal"],
   [() => q.guard(untyped(Promise.resolve(lock))), "held[0] is a Promise"],
   [() => q.semaphore("a", untyped(undefined)), "permits is undefined"],
   [() => q.election("a").campaign(untyped({ timeoutMs: 1 })), "value is an object"],
   [() => q.counter("a").add(2 ** 53), "is 9007199254740992"],
-  [() => q.atomicValue("a").compareAndSet(untyped("1"), "v"), 'revision is "1"'],
+  [() => q.atomicValue("a").compareAndSet(untyped("one"), "v"), 'revision is "one"'],
   [() => q.kv.of(untyped(api.json)), "codec is a function"],
   [() => q.kv.get("k", { revision: 2 ** 53 }), "revision is 9007199254740992"],
   [() => q.kv.if({ key: "k", value: "v", version: 1 }), "one condition for each"],
@@ -244,7 +250,7 @@ const MISTAKES: readonly (readonly [() => unknown, string])[] = [
   ],
   [() => q.transactions.resolve("a", untyped("commit")), 'outcome is "commit"'],
   [() => api.ring([{ id: "a" }]).locate(untyped(42)), "key is 42"],
-  [() => api.ring([{ id: "a", weight: untyped("2") }]), 'is "2"'],
+  [() => api.ring([{ id: "a", weight: untyped("two") }]), 'is "two"'],
   [() => api.connect(untyped(undefined)), "endpoints is undefined"],
   [() => api.connect(url, { timeoutMs: 2 ** 31 }), "timeoutMs is 2147483648"],
   [() => api.connect(url, { user: untyped("root:secret") }), "user is not valid (string, not shown)"],
@@ -257,8 +263,8 @@ const MISTAKES: readonly (readonly [() => unknown, string])[] = [
   [() => tasks.submit(null, untyped({ backoff: 1 })), "set retry in tasks.define()"],
   [() => tasks.work(noop, untyped({ concurrency: 2 })), "use capacity"],
   [() => q.tasks.type("a", untyped({ retry: { maxDelay: 1 } })), "use retry.mostMs"],
-  [() => q.schedules.put("a", untyped({ task: "a", cron: "* * * * *", tz: "UTC" })), "use timeZone"],
-  [() => q.schedules.put("a", untyped({ task: "a", cron: "* * * * *", timezone: "UTC" })), "use timeZone"],
+  [() => q.schedules.put("a", untyped({ task: "a", cron: "* * * * *", tz: "Asia/Tokyo" })), "use timeZone"],
+  [() => q.schedules.put("a", untyped({ task: "a", cron: "* * * * *", timezone: "Asia/Tokyo" })), "use timeZone"],
   [() => q.session(untyped({ ttl: 5 })), "use ttlMs"],
   [() => q.lock("a", untyped({ ttl: 5 })), "sessionTtlMs"],
   [() => q.lock("a").acquire(untyped({ retryCount: 5 })), "timeoutMs"],

@@ -16,7 +16,7 @@ test("one options object can configure a lock and its acquire()", async (t) => {
   await world.play(q.lock("a", options).acquire(options));
   await assert.rejects(world.play(q.lock("a", options).acquire(options)), { code: "TIMEOUT" });
   assert.match(warnings.join("\n"), /^lock: unknown option "timeoutMs" is ignored here: pass timeoutMs/m);
-  await assertInvalid(() => q.lock("a", untyped({ timeoutMs: 500 })), "pass timeoutMs");
+  await world.play(q.lock("b", untyped({ timeoutMs: 500 })).acquire({ timeoutMs: 500 }));
   await assertInvalid(() => q.lock("a", untyped({ label: "job", timeout: 500 })), "pass timeoutMs");
 });
 
@@ -56,4 +56,47 @@ test("an entry is a condition on its revision", async () => {
   assert.equal((await world.play(q.kv.if(entry).commit())).succeeded, true);
   await world.play(q.kv.put("k", "v"));
   assert.equal((await world.play(q.kv.if(entry).commit())).succeeded, false);
+});
+
+test("a number in a string is converted, with one warning", async (t) => {
+  const warnings = captureWarnings(t);
+  const queue = q.queue("delayed");
+  for (const delayMs of ["5000", "6000"]) await world.play(queue.send("v", untyped({ delayMs })));
+  const consumer = queue.consumer();
+  await assert.rejects(world.play(consumer.receive({ timeoutMs: 4_000 })), { code: "TIMEOUT" });
+  assert.equal((await world.play(consumer.receive({ timeoutMs: 4_000 }))).length, 1);
+  assert.deepEqual(warnings, ['queue.send: delayMs is "5000" and is read as 5000: convert it before the call']);
+});
+
+test("submit can be the callback of Array.map", async () => {
+  const type = q.tasks.type("mapped");
+  await world.play(Promise.all([1, 2].map(untyped(type.submit.bind(type)))));
+  assert.equal((await world.play(type.length())).waiting, 2);
+});
+
+test("retry.attempts in process() is ignored with a warning", async (t) => {
+  const warnings = captureWarnings(t);
+  await world.play(
+    q
+      .queue("b")
+      .process(async () => undefined, untyped({ retry: { attempts: 3 } }))
+      .drain(),
+  );
+  assert.match(warnings.join("\n"), /^queue.process: unknown option "retry.attempts" is ignored here: set attempts.*$/);
+});
+
+test("extra fields of a schedule are stored", async (t) => {
+  const warnings = captureWarnings(t);
+  const schedule = { task: "a", cron: "0 9 * * *", owner: { team: "ops" }, zone: "rack 1" };
+  await world.play(q.schedules.put("s", schedule));
+  assert.partialDeepStrictEqual(await world.play(q.schedules.list()), [schedule]);
+  assert.equal(warnings.length, 2);
+});
+
+test("input that JSON changes but does not empty is accepted, with one warning", async (t) => {
+  const warnings = captureWarnings(t);
+  assert.equal(json().encode({ b: Buffer.of(1) }), '{"b":{"type":"Buffer","data":[1]}}');
+  assert.equal(json().encode([1, undefined, { onDone() {} }]), "[1,null,{}]");
+  assert.match(warnings.join("\n"), /^json codec: value is changed by JSON \(a Buffer at .b\).*$/);
+  await assertInvalid(() => json().encode([Buffer.of(1), { ids: new Set([1]) }]), "a Set at [1].ids");
 });

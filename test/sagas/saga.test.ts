@@ -402,15 +402,15 @@ test("a saga of other steps is left to those that have them", async () => {
   assert.deepEqual([order.id, newer.id], ["old", "any"]);
 });
 
-test("a saga whose record grows too large is undone, also the step that returned too much", async () => {
+test("an output that does not fit in the saga record is stored as null, and nothing is undone", async () => {
   const world = new MemoryWorld();
   const { q } = join(world);
   const undone: string[] = [];
   const step = (name: string) => ({ run: () => name.repeat(240_000), compensate: () => undone.push(name) });
   const plan = saga<number>().step("a", step("a")).step("b", step("b")).step("c", step("c")).step("d", step("d"));
   const order = await world.play(q.sagas.define("order", plan).start(1));
-  await assert.rejects(world.play(order.result()), { message: /the saga record exceed 900000 bytes/ });
-  assert.deepEqual(undone, ["d", "c", "b", "a"]);
+  const { a, b, c, d } = await world.play(order.result());
+  assert.deepEqual([a.length, b.length, c.length, d, undone], [240_000, 240_000, 240_000, null, []]);
 });
 
 test("sagas come to their end also when the lease of those before has gone before its time", async () => {
@@ -455,5 +455,5 @@ test("what cannot be used is said", async () => {
   const texts = q.sagas.define("texts", saga<string>().step("a", { run: () => "x".repeat(300_000) }));
   await assert.rejects(world.play(texts.start("x".repeat(500_000))), invalid);
   const order = await world.play(texts.start("x"));
-  await assert.rejects(world.play(order.result()), { message: /300002 characters as JSON/ });
+  assert.equal((await world.play(order.result())).a.length, 300_000);
 });

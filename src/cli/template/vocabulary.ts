@@ -3,6 +3,7 @@ import { isUtf8 } from "node:buffer";
 import { isIP } from "node:net";
 import type { Instance, InstanceFilter } from "../../client/discovery/registry/instance.ts";
 import { isUsableAddress, isWanted } from "../../client/discovery/registry/instance.ts";
+import { stateFilter } from "../../client/discovery/registry/option-rules.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -36,9 +37,9 @@ interface TemplateFilter extends InstanceFilter {
 }
 
 const FILTER: Spec<TemplateFilter> = {
-  tags: is.arrayOf(is.text),
+  tags: is.listOf(is.text),
   zone: is.text,
-  states: is.objectOr(is.arrayOf(is.oneOf("up", "down", "draining", "maintenance")), is.oneOf("all")),
+  states: stateFilter,
   resolvable: is.boolean,
 };
 

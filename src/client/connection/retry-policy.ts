@@ -20,10 +20,13 @@ const ATTEMPTS = "set attempts in the options of the queue, consumer group or ta
 
 export const RETRY: Spec<RetryPolicy> = { baseMs: delay, factor: is.countLimit, mostMs: delay };
 
-export const retryPolicy: Rule = nested<RetryPolicy>({
+const POLICY = nested<RetryPolicy>({
   ...RETRY,
   [MISPLACED]: { attempts: ATTEMPTS, maxattempts: ATTEMPTS, retries: ATTEMPTS },
 });
+
+/** Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
+export const retryPolicy: Rule = (value, call, name) => POLICY(value, call, name);
 
 /** Milliseconds until the next attempt after `attempt` of them. */
 export function retryDelayMs(

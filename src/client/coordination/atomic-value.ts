@@ -55,7 +55,7 @@ export class AtomicValue<In, Out = In> {
    * @returns the new revision, or null if the value has changed
    */
   async compareAndSet(revision: number, value: In, options?: CallOptions): Promise<number | null> {
-    is.revision(revision, "atomicValue.compareAndSet", "revision");
+    revision = is.revision(revision, "atomicValue.compareAndSet", "revision");
     options = checkOptions("atomicValue.compareAndSet", options, is.CALL);
     return await this.#register.compareAndSet(revision, encodeWith(this.#codec, value), options);
   }

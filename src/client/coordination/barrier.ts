@@ -30,7 +30,7 @@ export interface CloseOptions extends CallOptions {
   readonly label?: string;
 }
 
-const CLOSE: Spec<CloseOptions> = { ...ACQUIRE, session: is.session, label: is.text };
+const CLOSE: Spec<CloseOptions> = { ...ACQUIRE, session: is.session, label: is.remark };
 
 /**
  * A barrier that blocks waiters until it is opened. It stays closed if the process that closed it dies, unless it was

@@ -61,7 +61,7 @@ export class Leadership extends Hold {
    * @throws QuorateError if the leadership has ended
    */
   async proclaim(value: string, options?: CallOptions): Promise<void> {
-    is.text(value, "leadership.proclaim", "value");
+    value = is.textOrNumber(value, "leadership.proclaim", "value");
     options = checkOptions("leadership.proclaim", options, is.CALL);
     this.assertHeld();
     const { session, key } = this;
@@ -102,7 +102,7 @@ export class Election {
 
   /** Waits until this candidate is elected. @param value the initial value to publish */
   async campaign(value = "", options?: CallOptions): Promise<Leadership> {
-    is.text(value, "election.campaign", "value");
+    value = is.textOrNumber(value, "election.campaign", "value");
     options = checkOptions("election.campaign", options, ACQUIRE);
     const { prefix } = this.#line;
     const place = await admit(this.#source, { ...options, what: this.#line.what }, async (session, wait) => {

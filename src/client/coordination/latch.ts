@@ -45,7 +45,7 @@ export class Latch {
    * @throws QuorateError `MISMATCH` if the latch was set to a different count
    */
   async set(count: number, options?: CallOptions): Promise<void> {
-    is.integer(1)(count, "latch.set", "count");
+    count = is.integer(1)(count, "latch.set", "count");
     options = checkOptions("latch.set", options, is.CALL);
     const wanted = `${count}`;
     using wait = clusterWait(this.#source.store, { ...options, what: this.#what });

@@ -50,7 +50,7 @@ export interface Member {
 export class Membership extends Hold {
   /** Publishes a new value for this member. @throws QuorateError if the membership has ended */
   async update(value: string, options?: CallOptions): Promise<void> {
-    is.text(value, "membership.update", "value");
+    value = is.textOrNumber(value, "membership.update", "value");
     options = checkOptions("membership.update", options, is.CALL);
     this.assertHeld();
     const { session, key } = this;
@@ -89,8 +89,8 @@ export class Group {
 
   /** Joins the group. @throws QuorateError `TAKEN` if the name is in use */
   async join(name: string, value = "", options?: CallOptions): Promise<Membership> {
-    is.nonEmptyText(name, "group.join", "name");
-    is.text(value, "group.join", "value");
+    name = is.orNumber(is.nonEmptyText)(name, "group.join", "name");
+    value = is.textOrNumber(value, "group.join", "value");
     options = checkOptions("group.join", options, ACQUIRE);
     const what = `member ${JSON.stringify(name)} of ${this.#what}`;
     const key = this.#prefix + byteStringOfText(name);

@@ -34,7 +34,7 @@ export interface MultiLockOptions {
   readonly label?: string;
 }
 
-const MULTI_LOCK: Spec<MultiLockOptions> = { ...IN_SESSION, label: is.text };
+const MULTI_LOCK: Spec<MultiLockOptions> = { ...IN_SESSION, label: is.remark };
 
 /** Locks that are held together. */
 export class MultiHold implements AsyncDisposable {
@@ -87,7 +87,7 @@ export class MultiLock {
 
   /** @throws QuorateError `INVALID_ARGUMENT` if `names` is empty or contains an invalid name */
   constructor(source: SessionSource, names: readonly string[], options: MultiLockOptions = {}) {
-    is.arrayOf(is.nameOf("lock"), 1)(names, "multiLock", "names");
+    names = is.listOf(is.nameOf("lock"), 1)(names, "multiLock", "names");
     const { session, label = "" } = checkOptions("multiLock", options, MULTI_LOCK);
     this.#source = session ?? source;
     // By their keys, which are bytes: the same order in every language and locale.

@@ -49,7 +49,7 @@ export interface MutexOptions {
   readonly prefix?: string;
 }
 
-const MUTEX: Spec<MutexOptions> = { ...IN_SESSION, reentrant: is.boolean, label: is.text, prefix: is.nonEmptyText };
+const MUTEX: Spec<MutexOptions> = { ...IN_SESSION, reentrant: is.boolean, label: is.remark, prefix: is.nonEmptyText };
 
 /** An acquired lock. */
 export class Lock extends Hold {}

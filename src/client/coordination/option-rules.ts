@@ -1,5 +1,5 @@
 /** Validation rules that several primitives share. */
-import { MISPLACED, type Spec } from "../../shared/arguments/check.ts";
+import { MISPLACED, NO_INDEX, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
 
@@ -31,4 +31,4 @@ export const IN_SESSION: Spec<{ session: unknown }> = {
 };
 
 /** For calls that acquire something. */
-export const ACQUIRE: Spec<CallOptions> = { ...is.CALL, [MISPLACED]: OF_OTHER_LOCKS };
+export const ACQUIRE: Spec<CallOptions> = { ...is.CALL, [MISPLACED]: OF_OTHER_LOCKS, [NO_INDEX]: true };

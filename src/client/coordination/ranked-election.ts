@@ -56,7 +56,7 @@ export interface Candidacy {
   readonly value?: string;
 }
 
-const CANDIDACY: Spec<Candidacy> = { number: required(is.safeInteger), value: is.text };
+const CANDIDACY: Spec<Candidacy> = { number: required(is.safeInteger), value: is.textOrNumber };
 
 /** The leader of a ranked election, with its rank. */
 export interface RankedLeader extends Leader {

@@ -37,7 +37,7 @@ export interface ReadWriteLockOptions {
   readonly label?: string;
 }
 
-const READ_WRITE_LOCK: Spec<ReadWriteLockOptions> = { ...IN_SESSION, label: is.text };
+const READ_WRITE_LOCK: Spec<ReadWriteLockOptions> = { ...IN_SESSION, label: is.remark };
 
 /** A holder or waiter of a read-write lock. */
 export interface SideContender extends Contender {

@@ -48,7 +48,7 @@ export interface SemaphoreOptions {
   readonly label?: string;
 }
 
-const SEMAPHORE: Spec<SemaphoreOptions> = { ...IN_SESSION, permits: required(is.integer(1)), label: is.text };
+const SEMAPHORE: Spec<SemaphoreOptions> = { ...IN_SESSION, permits: required(is.integer(1)), label: is.remark };
 
 /** Options for acquiring permits. */
 export interface AcquireOptions extends CallOptions {

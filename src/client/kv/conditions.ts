@@ -4,6 +4,7 @@ import {
   checkOptions,
   invalidArgument,
   MISPLACED,
+  NO_INDEX,
   nested,
   type Rule,
   required,
@@ -37,6 +38,7 @@ export const LEASE: Spec<{ lease: unknown }> = {
   // `null` is rejected, not ignored: a key that was meant to expire would stay for ever.
   lease: Object.assign(leaseId, { keepsNull: true as const }),
   [MISPLACED]: { ttl: EXPIRY, ex: EXPIRY, px: EXPIRY, expire: EXPIRY, expires: EXPIRY, expiresin: EXPIRY },
+  [NO_INDEX]: true,
 };
 
 const TARGETS = {
@@ -118,6 +120,14 @@ export function remove(keys: Keys): Operation<never> {
 export function compareOf<In>(scope: Scope<In, unknown>, condition: Condition<In>): Compare {
   // An entry has every field that can be compared, and its revision determines the others.
   if (condition instanceof Entry) condition = { key: condition.keyBytes, revision: condition.revision };
+  // `{ key, exists: entry?.isLive }` of a missing entry.
+  else if (
+    Object.keys(condition ?? {})
+      .sort()
+      .join() === "exists,key" &&
+    "exists" in condition
+  )
+    condition = { ...condition, exists: condition.exists ?? false };
   condition = validCondition(condition, "kv.if", "condition");
   const targets = Object.keys(TARGETS).filter((target) => target in condition);
   if (targets.length > 1)

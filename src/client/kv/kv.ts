@@ -58,7 +58,7 @@ const WATCH: Spec<WatchOptions> = {
   ...is.SIGNAL,
   from: is.revision,
   previous: is.boolean,
-  without: is.arrayOf(is.oneOf("put", "delete")),
+  without: is.listOf(is.oneOf("put", "delete")),
 };
 
 /** The result of a put. */

@@ -9,10 +9,15 @@ export function reasonOf(thrown: unknown): string {
 /** `reasonOf` without the kind of error. */
 export function messageOf(thrown: unknown): string {
   if (!(thrown instanceof Error)) return reasonOf(thrown);
-  // Node says of a host with several addresses only why each of them failed.
-  const { errors = [] } = thrown as Partial<AggregateError>;
-  const message = thrown.message === "" ? errors.map(messageOf).join("; ") : thrown.message;
-  return message === "" ? reasonOf(thrown) : cut(message);
+  try {
+    // Node says of a host with several addresses only why each of them failed.
+    const { errors = [] } = thrown as Partial<AggregateError>;
+    const message: unknown = thrown.message === "" ? errors.map(messageOf).join("; ") : thrown.message;
+    return typeof message !== "string" || message === "" ? reasonOf(thrown) : cut(message);
+  } catch {
+    // Validation libraries put other things in `errors`.
+    return reasonOf(thrown);
+  }
 }
 
 function inWords(thrown: unknown): string {

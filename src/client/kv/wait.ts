@@ -58,7 +58,7 @@ export class Wait implements Ending, Disposable {
   constructor(clock: Clock, { signal, timeoutMs, what, nonBlocking }: WaitOptions = {}, ...endings: readonly Ending[]) {
     this.#clock = clock;
     this.#what = what === undefined ? "" : `${what}: `;
-    if (timeoutMs !== undefined) is.timeout(timeoutMs, what ?? "call", "timeoutMs");
+    if (timeoutMs !== undefined) timeoutMs = is.timeout(timeoutMs, what ?? "call", "timeoutMs");
     const inherited = endings[0] instanceof Wait ? endings[0].#nonBlocking : null;
     this.#nonBlocking = nonBlocking === true ? this : inherited;
     this.#timeoutMs = timeoutMs ?? Number.POSITIVE_INFINITY;

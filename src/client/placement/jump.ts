@@ -13,7 +13,7 @@ import { checkNodes, type Placement, type PlacementKey, type PlacementNode, refu
  * @throws QuorateError `INVALID_ARGUMENT` for invalid nodes, including any with a weight other than 1
  */
 export function jump(nodes: readonly PlacementNode[]): Placement {
-  checkNodes(nodes, "jump");
+  nodes = checkNodes(nodes, "jump");
   for (const node of nodes) {
     if (weightOf(node) !== 1) {
       refuse(

@@ -43,24 +43,30 @@ export const validPlacement: Rule = is.objectWith(
 );
 
 /** Nodes are the user's own objects, which may have any other members. */
-const nodeList = is.arrayOf(is.objectWith("a node { id, weight?, zone? }", "id"));
+const nodeList = is.listOf(is.objectWith("a node { id, weight?, zone? }", "id"));
+
+/** Zones are only compared with each other, so a number works as it is. */
+export const validZone: Rule = (value, call, name) =>
+  typeof value === "number" || typeof value === "bigint" ? value : is.string(value, call, name);
 
 export function weightOf({ weight = 1 }: PlacementNode): number {
-  return weight;
+  // `checkNodes` also accepts "2".
+  return Number(weight);
 }
 
 /** @throws QuorateError INVALID_ARGUMENT naming the node that cannot be placed on */
-export function checkNodes(nodes: readonly PlacementNode[], call = "placement"): void {
-  nodeList(nodes, call, "nodes");
+export function checkNodes<T extends PlacementNode>(nodes: readonly T[], call = "placement"): readonly T[] {
+  nodes = nodeList(nodes, call, "nodes");
   const seen = new Set<string>();
   for (const node of nodes) {
-    const { id, zone } = node;
+    const { id, zone, weight = 1 } = node;
     is.nonEmptyText(id, call, "the id of a node");
-    nodeWeight(weightOf(node), call, `the weight of node ${JSON.stringify(id)}`);
-    is.string(zone ?? "", call, "the zone of a node");
+    nodeWeight(weight, call, `the weight of node ${JSON.stringify(id)}`);
+    validZone(zone || "", call, "the zone of a node");
     if (seen.has(id)) refuse(`two nodes have the id ${JSON.stringify(id)}: ids must be unique`);
     seen.add(id);
   }
+  return nodes;
 }
 
 /** Sorted, so that the order in which nodes joined makes no difference. By code units: the same everywhere. */

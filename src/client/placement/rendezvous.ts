@@ -14,7 +14,7 @@ import { checkNodes, inOrder, type Placement, type PlacementKey, type PlacementN
  * @throws QuorateError `INVALID_ARGUMENT` for invalid nodes
  */
 export function rendezvous(nodes: readonly PlacementNode[]): Placement {
-  checkNodes(nodes, "rendezvous");
+  nodes = checkNodes(nodes, "rendezvous");
   return new Rendezvous(inOrder(nodes));
 }
 

@@ -10,7 +10,7 @@ const replicaCount = is.integer(1);
  */
 export function replicas(placement: Placement, key: PlacementKey, count: number): PlacementNode[] {
   validPlacement(placement, "replicas", "placement");
-  replicaCount(count, "replicas", "count");
+  count = replicaCount(count, "replicas", "count");
   const chosen: PlacementNode[] = [];
   const spare: PlacementNode[] = [];
   const zones = new Set<string>();

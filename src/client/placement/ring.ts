@@ -51,7 +51,7 @@ const RING: Spec<RingOptions> = { points: is.integer(1, MAX_POINTS_PER_NODE), se
 export function ring(nodes: readonly PlacementNode[], options: RingOptions = {}): Placement {
   options = checkOptions("ring", options, RING);
   const { points = DEFAULT_POINTS, seed = 0 } = options;
-  checkNodes(nodes, "ring");
+  nodes = checkNodes(nodes, "ring");
   return new Ring(inOrder(nodes), points, seed);
 }
 

@@ -21,7 +21,7 @@
 
 import type { Clock } from "../../environment.ts";
 import { assert, type QuorateError } from "../../errors.ts";
-import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
+import { checkOptions, NO_INDEX, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import { tell } from "../connection/diagnostics.ts";
@@ -60,7 +60,7 @@ export interface RegistrySessions extends Omit<SessionSource, "current"> {
   current(options?: CallOptions): Promise<RegistrySession>;
 }
 
-const OPTIONS: Spec<SessionOptions> = { ttlMs: is.positiveDuration };
+const OPTIONS: Spec<SessionOptions> = { ttlMs: is.positiveDuration, [NO_INDEX]: true };
 export const DEFAULT_TTL_MS = 10_000;
 /** Leases asked for when it is not known whether one was granted. */
 const GRANT_ATTEMPTS = 3;

@@ -1,5 +1,5 @@
 /** Argument handling that queues, topics and tasks share. */
-import { type Rule, type Spec } from "../../shared/arguments/check.ts";
+import { NO_INDEX, type Rule, type Spec } from "../../shared/arguments/check.ts";
 import { jsonValue } from "../../shared/arguments/json.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { delay } from "../../shared/arguments/times.ts";
@@ -11,9 +11,9 @@ export const pollInterval: Rule = is.numeric("10 milliseconds or more", (ms) => 
 
 export const messageHeaders: Rule = is.recordOf(jsonValue);
 
-export const RECEIVE: Spec<CallOptions & { max: number }> = { ...is.CALL, max: is.integer(1) };
+export const RECEIVE: Spec<CallOptions & { max: number }> = { ...is.CALL, max: is.integer(1), [NO_INDEX]: true };
 
-export const REDELIVER: Spec<{ delayMs: number }> = { delayMs: delay };
+export const REDELIVER: Spec<{ delayMs: number }> = { delayMs: delay, [NO_INDEX]: true };
 
 const FIRST_FETCH_MS = 1_000;
 

@@ -10,13 +10,14 @@
  *     const { delayMs = 0 } = checkOptions("queue.send", options, SEND);   // use the result, not `options`
  *
  * A wrong type or range is rejected with `INVALID_ARGUMENT`, and so is a key that is a near miss of an option. Any other
- * unknown key is ignored with one warning. Imports nothing but `errors.ts`, so that every layer can use it.
+ * unknown key is ignored with one warning. What a release handled as its caller meant, such as "3" for 3, is converted
+ * with one warning (test/release/differential). Imports nothing but `errors.ts`, so that every layer can use it.
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { describe, isPlainObject } from "./describe.ts";
 import { intendedOption, stem } from "./near-miss.ts";
-import { warnOnce } from "./warning.ts";
+import { warnConverted, warnOnce } from "./warning.ts";
 
 /** Returns the value to use, or throws `INVALID_ARGUMENT`. `call` and `name` appear in the message. */
 export interface Rule {
@@ -25,6 +26,8 @@ export interface Rule {
   readonly required?: true;
   /** `null` is a value of this option. For all others it means the same as leaving the option out. */
   readonly keepsNull?: true;
+  /** The option is an object or a function, so a falsy value, as from `condition && value`, leaves it out. */
+  readonly ignoresFalsy?: true;
 }
 
 /** Key of a spec's advice for options that users expect here but that are set elsewhere, by `stem` of the name. */
@@ -33,10 +36,14 @@ export const MISPLACED: unique symbol = Symbol("misplaced options");
 /** Set in a spec that rejects every unknown key. */
 export const STRICT: unique symbol = Symbol("strict options");
 
+/** Set in a spec for which a bare number is a duration or a count in other libraries: `acquire(5000)`, `put(k, v, 60)`. */
+export const NO_INDEX: unique symbol = Symbol("rejects a number as options");
+
 /** One rule for each option of `T`: a missing or surplus rule fails to compile. */
 export type Spec<T> = { readonly [Name in keyof Required<T>]: Rule } & {
   readonly [MISPLACED]?: Readonly<Record<string, string>>;
   readonly [STRICT]?: boolean;
+  readonly [NO_INDEX]?: boolean;
 };
 
 type AnySpec = Spec<Record<string, unknown>>;
@@ -59,6 +66,20 @@ export function rule(expected: string, accepts: (value: unknown) => boolean): Ru
   };
 }
 
+/**
+ * Also accepts what `convert` turns into a valid value, with one warning.
+ * @param convert returns undefined for a value that it does not apply to
+ */
+export function converting(inner: Rule, convert: (value: unknown) => unknown): Rule {
+  return <T>(value: T, call: string, name: string): T => {
+    const converted = convert(value);
+    if (converted === undefined) return inner(value, call, name);
+    const valid = inner(converted as T, call, name);
+    warnConverted(call, name, `is ${describe(value)} and is read as ${describe(valid)}: convert it before the call`);
+    return valid;
+  };
+}
+
 export function required(inner: Rule): Rule {
   const outer: Rule = (value, call, name) => inner(value, call, name);
   return Object.assign(outer, { required: true as const });
@@ -69,9 +90,14 @@ export function nullable(inner: Rule): Rule {
   return Object.assign(outer, { keepsNull: true as const });
 }
 
+export function ignoringFalsy(inner: Rule): Rule {
+  const outer: Rule = (value, call, name) => inner(value, call, name);
+  return Object.assign(outer, { ignoresFalsy: true as const });
+}
+
 /** An object of options inside another one, or as a positional argument. */
 export function nested<Options>(spec: Spec<Options>): Rule {
-  return <T>(value: T, call: string, name: string): T => read(value, spec, call, name, `${name}.`) as T;
+  return ignoringFalsy(<T>(value: T, call: string, name: string): T => read(value, spec, call, name, `${name}.`) as T);
 }
 
 /** As `nested`, for an object with methods. They keep their `this`, and a class instance may have any other fields. */
@@ -91,7 +117,16 @@ const NONE = {};
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function checkOptions<T extends object>(call: string, options: T | undefined, spec: NoInfer<Spec<T>>): T {
-  return read(options ?? NONE, spec, call, "options", "") as T;
+  const isIgnored = isCallbackArgument(options, spec);
+  if (isIgnored) warnConverted(call, "options", `is ${describe(options)} and is ignored: give an object, or nothing`);
+  return read(isIgnored ? NONE : (options ?? NONE), spec, call, "options", "") as T;
+}
+
+/** What a method gets in place of options from `Array.map`, `process.on("SIGTERM")` or `condition && options`. */
+function isCallbackArgument(value: unknown, spec: Pick<AnySpec, typeof STRICT | typeof NO_INDEX>): boolean {
+  if (typeof value === "object" || spec[STRICT]) return false;
+  if (typeof value === "number") return Number.isInteger(value) && value >= 0 && !spec[NO_INDEX];
+  return value === false || (typeof value === "string" && /^SIG[A-Z\d]+$/.test(value));
 }
 
 /** The options of `spec` alone, for passing part of a checked object to another public call. */
@@ -110,7 +145,9 @@ function read(value: unknown, spec: AnySpec, call: string, name: string, path: s
     const check = spec[key] as Rule;
     const given = value[key];
     const isSet = given !== undefined && (given !== null || check.keepsNull);
-    if (isSet || check.required) known[key] = check(given, call, path + key);
+    if (check.ignoresFalsy && (given === false || given === 0 || given === "") && !spec[STRICT])
+      warnConverted(call, path + key, `is ${describe(given)} and is ignored: give undefined to leave it out`);
+    else if (isSet || check.required) known[key] = check(given, call, path + key);
   }
   return known;
 }
@@ -128,11 +165,8 @@ function isContext(value: object): boolean {
   return !isPlainObject(value) || "fence" in value || "number" in value || ("transaction" in value && "path" in value);
 }
 
-/** Whether one object of settings may serve two calls, as in `q.lock(name, options).acquire(options)`. */
-function mayBeShared(options: Readonly<Record<string, unknown>>, key: string, names: readonly string[]): boolean {
-  const isSetting = (name: string): boolean => options[name] !== undefined && typeof options[name] !== "function";
-  return (key === "timeoutMs" || key === "attempts") && names.some(isSetting);
-}
+/** Options of so many calls that they are often in an object that serves two, as in `q.lock(name, o).acquire(o)`. */
+const SHARED = new Set(["timeoutMs", "attempts"]);
 
 function reportUnknown(
   options: Readonly<Record<string, unknown>>,
@@ -147,14 +181,17 @@ function reportUnknown(
   const misplaced = spec[MISPLACED] ?? {};
   if (Object.hasOwn(misplaced, stem(key))) {
     const advice = misplaced[stem(key)];
-    if (!mayBeShared(options, key, names)) throw invalidArgument(`${unknown}: ${advice}`);
+    if (!SHARED.has(key)) throw invalidArgument(`${unknown}: ${advice}`);
     warnOnce(`${unknown} is ignored here: ${advice}`);
     return;
   }
   const intended = intendedOption(key, names);
   // If the right option is set too, nothing is lost by ignoring this one.
   if (intended !== undefined && options[intended] === undefined) {
-    throw invalidArgument(`${unknown}: use ${path}${intended}${intended.endsWith("Ms") ? " (milliseconds)" : ""}`);
+    const advice = `use ${path}${intended}${intended.endsWith("Ms") ? " (milliseconds)" : ""}`;
+    if (!SHARED.has(key) || spec[STRICT]) throw invalidArgument(`${unknown}: ${advice}`);
+    warnOnce(`${unknown} is ignored here: ${advice}`);
+    return;
   }
   if (spec[STRICT]) throw invalidArgument(`${unknown}: leave it out; the options are ${names.join(", ")}`);
   warnOnce(`${unknown} is ignored; the options are ${names.join(", ")}`);

@@ -1,5 +1,5 @@
 /**
- * JSON that never changes a value silently.
+ * JSON for arguments. A value that would arrive without its contents is rejected, and any other change gets a warning.
  *
  * Three conventions of `JSON.stringify` are kept, because programs rely on them: `toJSON` is honoured (a `Date` becomes
  * its ISO string), properties that are `undefined` are omitted, and a class instance is written as its fields.
@@ -7,41 +7,40 @@
 
 import { invalidArgument, type Rule } from "./check.ts";
 import { describe, isPlainObject } from "./describe.ts";
-import { warnOnce } from "./warning.ts";
+import { warnConverted } from "./warning.ts";
 
 interface Loss {
   /** From the root: `.items[2].price`. */
   readonly path: string;
   readonly value: unknown;
   readonly remedy: string;
+  /** The receiver gets all of the data, in another shape. */
+  readonly keepsData?: true;
 }
 
-/** @throws QuorateError `INVALID_ARGUMENT` with the path of the first part that JSON cannot represent */
+/** @throws QuorateError `INVALID_ARGUMENT` with the path of the first part whose contents JSON would lose */
 export function stringifyExact(value: unknown, call: string, name: string): string {
   jsonValue(value, call, name);
   return serializing(call, name, () => JSON.stringify(value));
 }
 
-/** A value that JSON can represent. */
+/** A value whose data survives JSON. */
 export const jsonValue: Rule = (value, call, name) => {
   const loss = serializing(call, name, () => findLoss(value, "", []));
   if (loss === null) return value;
-  const what = loss.path === "" ? describe(loss.value) : `${describe(loss.value)} at ${loss.path}`;
-  throw invalidArgument(`${call}: ${name} is not a JSON value (${what}): ${loss.remedy}`);
+  if (!loss.keepsData) throw invalidArgument(`${call}: ${name} is not a JSON value (${located(loss)}): ${loss.remedy}`);
+  warnConverted(call, name, `is changed by JSON (${located(loss)}): ${loss.remedy}`);
+  return value;
 };
 
-/**
- * `stringifyExact` for what a handler returns. A handler such as `() => fetch(url)` or `() => pool.query(sql)` returns a
- * library's object by accident, after its work is done. Failing the work for that would do harm, so it gets a warning.
- */
-export function stringifyResult(value: unknown, call: string, name: string): string {
-  if (!isIncidental(value)) return stringifyExact(value, call, name);
-  const text = serializing(call, name, () => JSON.stringify(value ?? null));
-  if (serializing(call, name, () => findLoss(value ?? null, "", [])) !== null) {
-    const message = `${call}: ${name} is ${describe(value)} that loses data when stored as JSON: return plain data, or nothing`;
-    warnOnce(message, "QUORATE_LOSSY_RESULT");
-  }
-  return text;
+/** Names a part of `value` that JSON changes, or returns null. Getters and `toJSON` can throw. */
+export function describeLoss(value: unknown): string | null {
+  const loss = findLoss(value, "", []);
+  return loss === null ? null : located(loss);
+}
+
+function located({ path, value }: Loss): string {
+  return path === "" ? describe(value) : `${describe(value)} at ${path}`;
 }
 
 /** Most documents have no number this long, and need no reviver. */
@@ -73,24 +72,36 @@ function serializing<T>(call: string, name: string, run: () => T): T {
   }
 }
 
+/** The first part that loses data, or else the first that changes its shape. */
 function findLoss(given: unknown, key: string | number, ancestors: object[]): Loss | null {
   if (typeof given === "string" || typeof given === "boolean" || given === null || Number.isFinite(given)) return null;
-  if (ArrayBuffer.isView(given)) return { path: "", value: given, remedy: "encode bytes as a base64 string" };
+  if (ArrayBuffer.isView(given)) {
+    const loss = { path: "", value: given, remedy: "encode bytes as a base64 string" };
+    return tagOf(given) === "DataView" ? loss : { ...loss, keepsData: true };
+  }
   const toJson: unknown = Reflect.get(Object(given) as object, "toJSON");
   const value: unknown = typeof toJson === "function" ? toJson.call(given, String(key)) : given;
   if (value === null && tagOf(given) === "Date") return { path: "", value: given, remedy: "give a valid date" };
   if (value === undefined && typeof key === "string" && ancestors.length > 0) return null;
   const remedy = remedyFor(value);
-  if (remedy !== null) return { path: "", value, remedy };
+  if (remedy !== null) {
+    // `undefined` in an array becomes null, and a property that is a method or a symbol holds no data.
+    const isMember = typeof key === "string" && (typeof value === "function" || typeof value === "symbol");
+    const keepsData = ancestors.length > 0 && (value === undefined || isMember);
+    return { path: "", value, remedy, ...(keepsData && { keepsData }) };
+  }
   if (typeof value !== "object" || value === null) return null;
   if (ancestors.includes(value)) return { path: "", value, remedy: "remove the circular reference" };
   ancestors.push(value);
+  let change: Loss | null = null;
   for (const inner of Array.isArray(value) ? value.keys() : Object.keys(value)) {
     const loss = findLoss((value as Readonly<Record<string, unknown>>)[inner], inner, ancestors);
-    if (loss !== null) return { ...loss, path: accessor(inner) + loss.path };
+    if (loss === null || (loss.keepsData && change !== null)) continue;
+    change = { ...loss, path: accessor(inner) + loss.path };
+    if (!loss.keepsData) return change;
   }
   ancestors.pop();
-  return null;
+  return change;
 }
 
 /** Null if JSON can represent the value, apart from what it contains. */
@@ -114,13 +125,6 @@ function hasMembers(value: object): boolean {
 }
 
 const DATA_TYPES = new Set(["Map", "Set", "ArrayBuffer", "SharedArrayBuffer", "Date", "RegExp", "Error", "Promise"]);
-
-/** Nothing, an instance of a class that is no built-in data type, or an array of those, as `Promise.all` returns. */
-function isIncidental(value: unknown, depth = 0): boolean {
-  if (typeof value !== "object" || value === null) return value === undefined;
-  if (Array.isArray(value)) return depth < 2 && value.every((item) => isIncidental(item, depth + 1));
-  return !isPlainObject(value) && !ArrayBuffer.isView(value) && !DATA_TYPES.has(tagOf(value));
-}
 
 /** Unlike `instanceof`, this works across realms. */
 function tagOf(value: unknown): string {

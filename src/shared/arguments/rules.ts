@@ -1,6 +1,17 @@
 /** The rules that specs are made of. Import as `* as is`; `check.ts` shows the use. */
 
-import { badValue, invalidArgument, nested, nullable, type Rule, required, rule, type Spec } from "./check.ts";
+import {
+  badValue,
+  converting,
+  ignoringFalsy,
+  invalidArgument,
+  nested,
+  nullable,
+  type Rule,
+  required,
+  rule,
+  type Spec,
+} from "./check.ts";
 import { describe } from "./describe.ts";
 
 export const LONGEST_TIMER_MS: number = 2 ** 31 - 1;
@@ -8,9 +19,17 @@ export const LONGEST_TIMER_MS: number = 2 ** 31 - 1;
 /** For a value that is checked where it is encoded. */
 export const anything: Rule = nullable((value) => value);
 
-export const boolean: Rule = rule("true or false", (value) => typeof value === "boolean");
+const BOOLEANS = new Map<unknown, boolean>([
+  ...[1, "1", "true"].map((value) => [value, true] as const),
+  ...[0, "0", "false", ""].map((value) => [value, false] as const),
+]);
 
-export const callback: Rule = rule("a function", (value) => typeof value === "function");
+export const boolean: Rule = converting(
+  rule("true or false", (value) => typeof value === "boolean"),
+  (value) => BOOLEANS.get(value),
+);
+
+export const callback: Rule = ignoringFalsy(rule("a function", (value) => typeof value === "function"));
 
 /** Any string: for text that is stored as JSON, which escapes lone surrogates. */
 export const string: Rule = rule("a string", (value) => typeof value === "string");
@@ -33,6 +52,22 @@ export const nonEmptyText: Rule = (value, call, name) => {
   if (typeof value !== "string" || value === "") throw badValue(value, call, name, "give a non-empty string");
   return text(value, call, name);
 };
+
+/** Also accepts a number, such as a process or database ID, as its decimal string. */
+export function orNumber(inner: Rule): Rule {
+  return converting(inner, (value) =>
+    Number.isFinite(value) || typeof value === "bigint" ? String(value) : undefined,
+  );
+}
+
+export const textOrNumber: Rule = orNumber(text);
+
+/** A label or reason. Only people read it, so an error is converted too, and a lone surrogate becomes U+FFFD. */
+export const remark: Rule = converting(textOrNumber, (value) =>
+  value instanceof Error || (typeof value === "string" && !isWellFormed(value))
+    ? String(value).replace(/\p{Surrogate}/gu, "\ufffd")
+    : undefined,
+);
 
 /** The name of a lock, queue, service and so on. In its keys, two slashes end the name. */
 export function nameOf(kind: string): Rule {
@@ -83,13 +118,17 @@ export function number(least: number, most: number = Number.MAX_VALUE): Rule {
   return numeric(`a number${range}`, (value) => value >= least && value <= most);
 }
 
-/** A number that satisfies `accepts`. `expected` completes "give …". */
+/** A number that satisfies `accepts`; a decimal string or a BigInt is converted. `expected` completes "give …". */
 export function numeric(expected: string, accepts: (value: number) => boolean): Rule {
-  return (value, call, name) => {
-    if (typeof value === "number" && accepts(value)) return value;
-    throw badValue(value, call, name, `give ${expected}${typeof value === "string" ? ", not a string" : ""}`);
-  };
+  const isValid = (value: unknown): boolean => typeof value === "number" && accepts(value);
+  return converting(rule(expected, isValid), (value) => {
+    if (typeof value !== "string" && typeof value !== "bigint") return undefined;
+    const converted = DECIMAL.test(String(value)) ? Number(value) : Number.NaN;
+    return accepts(converted) ? converted : undefined;
+  });
 }
+
+const DECIMAL = /^\s*-?(?:\d+(?:\.\d+)?(?:e\d+)?|Infinity)\s*$/;
 
 export const safeInteger: Rule = numeric("a whole number below 2^53", Number.isSafeInteger);
 
@@ -125,7 +164,9 @@ export const timeout: Rule = numeric("a number of milliseconds, 0 or more", (ms)
 
 /** An object with these members, whatever its class. `expected` completes "give …". */
 export function objectWith(expected: string, ...members: readonly string[]): Rule {
-  return rule(expected, (value) => Object(value) === value && members.every((member) => member in (value as object)));
+  return ignoringFalsy(
+    rule(expected, (value) => Object(value) === value && members.every((member) => member in (value as object))),
+  );
 }
 
 export const signal: Rule = objectWith("an AbortSignal, such as controller.signal", "aborted", "addEventListener");
@@ -151,9 +192,16 @@ export function arrayOf(item: Rule, least = 0): Rule {
   };
 }
 
+/** As `arrayOf`, but a Set or an iterator is converted. */
+export function listOf(item: Rule, least = 0): Rule {
+  const isSequence = (value: unknown): value is Iterable<unknown> =>
+    typeof value === "object" && value !== null && Symbol.iterator in value && ("add" in value || "next" in value);
+  return ignoringFalsy(converting(arrayOf(item, least), (value) => (isSequence(value) ? [...value] : undefined)));
+}
+
 /** An object used as a dictionary. Entries that are `undefined` are left out. */
 export function recordOf(item: Rule): Rule {
-  return <T>(value: T, call: string, name: string): T => {
+  return ignoringFalsy(<T>(value: T, call: string, name: string): T => {
     if (typeof value !== "object" || value === null || Symbol.iterator in value || "then" in value) {
       throw badValue(value, call, name, "give a plain object; Object.fromEntries() converts a Map or Headers");
     }
@@ -161,7 +209,7 @@ export function recordOf(item: Rule): Rule {
     return Object.fromEntries(
       entries.map(([key, one]) => [text(key, call, `a key of ${name}`), item(one, call, `${name}[${describe(key)}]`)]),
     ) as T;
-  };
+  });
 }
 
 /** For a union: `ofObject` checks objects and arrays, `otherwise` everything else. */

@@ -8,11 +8,19 @@ const MOST_WARNINGS = 1_000;
 
 const warned = new Set<string>();
 
-/** Emits a process warning in Node, and writes to the console elsewhere. */
-export function warnOnce(message: string, code = "QUORATE_UNKNOWN_OPTION"): void {
-  if (warned.has(message) || warned.size >= MOST_WARNINGS) return;
-  warned.add(message);
+/**
+ * Emits a process warning in Node, and writes to the console elsewhere.
+ * @param subject what is warned about only once, if the message varies with the data
+ */
+export function warnOnce(message: string, code = "QUORATE_UNKNOWN_OPTION", subject: string = message): void {
+  if (warned.has(subject) || warned.size >= MOST_WARNINGS) return;
+  warned.add(subject);
   const host = globalThis as Host;
   if (host.process?.emitWarning === undefined) host.console?.warn(`QuorateWarning: ${message}`);
   else host.process.emitWarning(message, { type: "QuorateWarning", code });
+}
+
+/** For an argument of the wrong type whose meaning is clear. */
+export function warnConverted(call: string, name: string, conversion: string): void {
+  warnOnce(`${call}: ${name} ${conversion}`, "QUORATE_CONVERTED_ARGUMENT", `${call}: ${name}`);
 }

@@ -117,7 +117,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Returns the member at a zero-based index. */
   member(at: number): TestMember {
-    is.safeInteger(at, "cluster.member", "at");
+    at = is.safeInteger(at, "cluster.member", "at");
     const member = this.members[at];
     if (member === undefined)
       throw invalid(`there is no member ${at}: use an index from 0 to ${this.members.length - 1}`);
@@ -162,7 +162,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Advances virtual time by `ms` milliseconds, without waiting in real time. */
   async advance(ms: number): Promise<void> {
-    is.duration(ms, "cluster.advance", "ms");
+    ms = is.duration(ms, "cluster.advance", "ms");
     await this.#time.advance(ms);
     this.#check();
   }

@@ -53,7 +53,7 @@ export interface ServiceCallOptions extends CallOptions {
 const SERVICE_CALL: Spec<ServiceCallOptions> = {
   ...is.CALL,
   idempotent: is.boolean,
-  key: is.textOrBytes,
+  key: is.orNumber(is.textOrBytes),
   attempts: is.countLimit,
 };
 

@@ -1,6 +1,6 @@
 /** Validation rules for the arguments of service discovery. `instance.ts` checks what an address and port may be. */
 
-import { nested, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
+import { converting, nested, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { nodeWeight } from "../../placement/placement.ts";
 import type { InstanceChange, InstanceDescription, InstanceFilter } from "./instance.ts";
@@ -8,7 +8,7 @@ import type { InstanceChange, InstanceDescription, InstanceFilter } from "./inst
 export const CHANGE: Spec<InstanceChange> = {
   weight: nodeWeight,
   zone: is.string,
-  tags: is.arrayOf(is.string),
+  tags: is.listOf(is.string),
   metadata: is.recordOf(is.string),
 };
 
@@ -20,13 +20,17 @@ export const DESCRIPTION: Spec<InstanceDescription> = {
   ...CHANGE,
 };
 
+const STATES: readonly unknown[] = ["up", "down", "draining", "maintenance"];
+
+export const stateFilter: Rule = converting(
+  is.objectOr(is.listOf(is.oneOf(...STATES)), is.matching(/^all$/, '"all", or an array of states')),
+  (value) => (STATES.includes(value) ? [value] : undefined),
+);
+
 export const FILTER: Spec<InstanceFilter> = {
   tags: CHANGE.tags,
   zone: CHANGE.zone,
-  states: is.objectOr(
-    is.arrayOf(is.oneOf("up", "down", "draining", "maintenance")),
-    is.matching(/^all$/, '"all", or an array of states'),
-  ),
+  states: stateFilter,
 };
 
 /** For callers, which only use instances that are up. */

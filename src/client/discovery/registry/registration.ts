@@ -23,7 +23,7 @@ const validChange = nested<Omit<InstanceDescription, "service" | "id">>({
 
 export const REGISTER: Spec<RegisterOptions & { session: unknown }> = {
   ...DESCRIPTION,
-  checks: is.arrayOf(healthCheck),
+  checks: is.listOf(healthCheck),
   session: is.session,
   [MISPLACED]: { ttl: "an instance is registered as long as its session lives; set sessionTtlMs, or pass session" },
 };
@@ -102,7 +102,7 @@ export class Registration implements AsyncDisposable {
    * serving requests for a grace period before exiting.
    */
   async drain(reason = "", options?: CallOptions): Promise<void> {
-    is.string(reason, "registration.drain", "reason");
+    reason = is.remark(reason, "registration.drain", "reason");
     options = checkOptions("registration.drain", options, is.CALL);
     this.#local.mode = { state: "draining", reason };
     return await this.#changed(options);
@@ -110,7 +110,7 @@ export class Registration implements AsyncDisposable {
 
   /** Puts the instance into maintenance. Resolves when the change is stored. */
   async maintenance(reason: string, options?: CallOptions): Promise<void> {
-    is.string(reason, "registration.maintenance", "reason");
+    reason = is.remark(reason, "registration.maintenance", "reason");
     options = checkOptions("registration.maintenance", options, is.CALL);
     this.#local.mode = { state: "maintenance", reason };
     return await this.#changed(options);

@@ -135,7 +135,7 @@ export class Services implements ServiceDiscovery {
    * @throws QuorateError `NO_INSTANCE` if no instance has this ID
    */
   async drain(service: string, id: string, reason = "", options?: CallOptions): Promise<void> {
-    is.string(reason, "services.drain", "reason");
+    reason = is.remark(reason, "services.drain", "reason");
     options = checkOptions("services.drain", options, is.CALL);
     const key = serviceKey({ service, kind: "instance", id });
     const orderKey = serviceKey({ service, kind: "order", id });
@@ -165,7 +165,7 @@ export class Services implements ServiceDiscovery {
 
   /** Puts an instance into maintenance until `resume`, even if it registers again. */
   async maintenance(service: string, id: string, reason: string, options?: CallOptions): Promise<void> {
-    is.string(reason, "services.maintenance", "reason");
+    reason = is.remark(reason, "services.maintenance", "reason");
     options = checkOptions("services.maintenance", options, is.CALL);
     const order = byteStringOfText(encodeOrder({ state: "maintenance", reason }));
     await this.store.txn(

@@ -8,7 +8,7 @@
 
 import { checkOptions, nested, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { type PlacementNode } from "../placement.ts";
+import { type PlacementNode, validZone } from "../placement.ts";
 import { consistentHash } from "./consistent-hash.ts";
 import { leastLoaded } from "./least-loaded.ts";
 import { OUTLIERS } from "./outliers.ts";
@@ -33,7 +33,7 @@ export interface BalancerOptions extends PoolOptions {
 export const BALANCER: Spec<BalancerOptions> = {
   policy: is.oneOf("roundRobin", "smoothWeighted", "leastLoaded", "peakEwma", "consistentHash"),
   seed: is.numeric("a finite number", Number.isFinite),
-  zone: is.string,
+  zone: validZone,
   outliers: nested(OUTLIERS),
   slowStart: nested(SLOW_START),
 };

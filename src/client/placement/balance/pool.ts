@@ -39,8 +39,8 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
   }
 
   update(instances: readonly T[], now: number): void {
-    time(now, "balancer.update", "now");
-    checkNodes(instances, "balancer.update");
+    now = time(now, "balancer.update", "now");
+    instances = checkNodes(instances, "balancer.update");
     const known = new Map(this.#slots.map((slot) => [slot.instance.id, slot]));
     const isFirst = known.size === 0;
     this.#slots = inOrder(instances).map((instance) => {
@@ -73,8 +73,8 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     return {
       instance: slot.instance,
       ended: ({ now: end, ok }) => {
-        time(end, "picked.ended", "now");
-        is.boolean(ok, "picked.ended", "ok");
+        end = time(end, "picked.ended", "now");
+        ok = is.boolean(ok ?? false, "picked.ended", "ok");
         if (isOver) return;
         isOver = true;
         slot.calls--;

@@ -309,7 +309,7 @@ class HttpParticipant implements Participant<HttpHandle> {
     if (path.startsWith(RECORDS_PATH) && NO_ROUTE.has(status)) throw notFound(what);
     const claimed = headers.get(HEADERS.signature);
     const answer = { of: hex, status, body: bytes };
-    const body = decodeBody(bytes);
+    const body = decodeBody(bytes, "response");
     if (claimed !== null && (await this.#signatures.isOfAnswer({ keyId, hex: claimed }, answer))) {
       if (status !== 200) {
         const refusal = errorOf(what, status, body);

@@ -11,7 +11,7 @@
  */
 
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
-import { stringifyResult } from "../../../shared/arguments/json.ts";
+import { stringifyResult } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { validParticipant } from "../names.ts";
@@ -50,7 +50,7 @@ export interface ServiceCall {
 export interface ParticipantHandlerOptions<Handle> {
   /** Secrets shared with the coordinators. A signature made with any of them is accepted. */
   readonly secret: HttpSecrets;
-  /** Handles one call, using the branch's handle. The result must be JSON-serializable. */
+  /** Handles one call, using the branch's handle. The result is sent as JSON. */
   readonly work: (handle: Handle, call: ServiceCall) => unknown;
   /** The path at which the handler is mounted, such as `/quorate`; default: none. */
   readonly basePath?: string;
@@ -277,7 +277,7 @@ class Service<Handle> {
     const result = await this.#branches.call(transaction, key, call, async (handle, signal) =>
       this.#work(handle, { path, body: body["body"] ?? null, transaction, key, signal }),
     );
-    return { body: JSON.parse(stringifyResult(result, "participantHandler", "result")) as unknown };
+    return { body: JSON.parse(stringifyResult(result, "participantHandler: the result") ?? "null") as unknown };
   }
 
   async #signed({ keyId, hex }: Signature, status: number, body: Uint8Array<ArrayBuffer>): Promise<Response> {

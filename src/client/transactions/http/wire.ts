@@ -11,6 +11,7 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { parseExact } from "../../../shared/arguments/json.ts";
+import { warnOnce } from "../../../shared/arguments/warning.ts";
 import type { TransactionName } from "../participant.ts";
 import { tooLarge } from "./errors.ts";
 
@@ -141,12 +142,15 @@ export function encodeBody(value: unknown): Uint8Array<ArrayBuffer> {
   return encoder.encode(JSON.stringify(value ?? {}));
 }
 
-/** Undefined: it is no JSON. */
-export function decodeBody(bytes: Uint8Array): unknown {
+/** Undefined if it is not JSON. A number that would be rounded is an error only in a request, before any work is done. */
+export function decodeBody(bytes: Uint8Array, kind: "request" | "response" = "request"): unknown {
   try {
     return parseExact(decoder.decode(bytes));
   } catch (error) {
-    if (error instanceof RangeError) throw invalidArgument(`in the body of a message, ${error.message}`);
-    return undefined;
+    if (!(error instanceof RangeError)) return undefined;
+    const message = `in the body of a ${kind}, ${error.message}`;
+    if (kind === "request") throw invalidArgument(message);
+    warnOnce(`httpParticipant: ${message}`, "QUORATE_LOSSY_RESULT", "httpParticipant: response");
+    return JSON.parse(decoder.decode(bytes)) as unknown;
   }
 }

@@ -11,19 +11,20 @@
 
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { stringifyResult } from "../../../shared/arguments/json.ts";
+import { stringifyResult } from "../../../shared/arguments/result.ts";
+import { messageOf } from "../../kv/reason.ts";
 import { hasCode } from "../../kv/wait.ts";
 import type { CompensationContext, Step } from "./plan.ts";
 import type { Begin, Happening } from "./transitions.ts";
 
 /** How long one that was told to stop is waited for. */
 const GRACE_MS = 1_000;
-/** A step's output, as JSON. */
-const MOST_OUTPUT = 256 * 1_024;
 
 /** What an attempt is told beside what its step is. */
 export interface AttemptParts {
   readonly clock: Clock;
+  /** Names the saga type in warnings. */
+  readonly what: string;
   readonly input: unknown;
   readonly id: string;
   /** `order/42`: of all sagas of all types. */
@@ -74,13 +75,13 @@ export class SagaAttempt {
       const call = async (): Promise<unknown> =>
         kind === "run" ? step.run(input, context) : step.compensate?.(input, context);
       const given = await this.#orGivenUp(call());
-      return { is: "done", step: name, kind, output: kind === "run" ? asJson(given) : undefined };
+      const stored = kind === "run" ? storedOutput(given, parts.what, name) : undefined;
+      return { is: "done", step: name, kind, output: stored };
     } catch (error) {
-      const final = hasCode(error, "STEP_REFUSED", "SAGA_OUTPUT");
-      const clean = hasCode(error, "STEP_REFUSED");
+      const final = hasCode(error, "STEP_REFUSED");
       // One that was told to stop says so in its own words.
       const reason = signal.aborted && !final ? signal.reason : error;
-      return { is: "failed", step: name, kind, reason: textOf(reason), final, clean };
+      return { is: "failed", step: name, kind, reason: messageOf(reason), final, clean: final };
     } finally {
       timer?.cancel();
     }
@@ -103,32 +104,16 @@ export class SagaAttempt {
   }
 }
 
-/** As it will be read by a process that takes over; undefined stays so. @throws QuorateError `SAGA_OUTPUT` */
-function asJson(value: unknown): unknown {
-  if (value === undefined) return undefined;
-  let text: string;
-  try {
-    text = stringifyResult(value, "saga step", "output");
-  } catch (error) {
-    throw outputError(`the step ran, but its output is not JSON-serializable (${textOf(error)}): return plain values`);
-  }
-  if (text.length > MOST_OUTPUT) {
-    throw outputError(
-      `the step ran, but its output has ${text.length} characters as JSON: return at most ${MOST_OUTPUT}`,
-    );
-  }
-  return JSON.parse(text) as unknown;
-}
-
-function outputError(message: string): QuorateError {
-  return new QuorateError("SAGA_OUTPUT", GrpcStatus.invalidArgument, message);
+/**
+ * A step's output as a process that takes over will read it; undefined stays so.
+ * @param saga names the saga type in a warning
+ */
+export function storedOutput(value: unknown, saga: string, step: string, maxBytes?: number): unknown {
+  const text = stringifyResult(value, `${saga}: the output of step ${step}`, maxBytes);
+  return text === undefined ? undefined : (JSON.parse(text) as unknown);
 }
 
 function timedOut(name: string, kind: string, ms: number): QuorateError {
   const what = kind === "run" ? `the step ${name}` : `the compensation of ${name}`;
   return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${what} timed out after ${ms} ms`);
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -49,7 +49,7 @@ export interface CancelSagaOptions extends CallOptions {
   readonly reason?: string;
 }
 
-const CANCEL: Spec<CancelSagaOptions> = { ...is.CALL, reason: is.text };
+const CANCEL: Spec<CancelSagaOptions> = { ...is.CALL, reason: is.remark };
 
 /** Awaits, inspects or cancels a saga started by any process. */
 export class SagaHandle<Outputs> {

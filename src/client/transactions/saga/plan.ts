@@ -54,7 +54,10 @@ export interface StepRetry extends RetryPolicy {
   readonly attempts?: number;
 }
 
-export const stepRetry: Rule = nested<StepRetry>({ ...RETRY, attempts: is.countLimit });
+const STEP_RETRY = nested<StepRetry>({ ...RETRY, attempts: is.countLimit });
+
+/** Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
+export const stepRetry: Rule = (value, call, name) => STEP_RETRY(value, call, name);
 
 export const stepName: Rule = is.matching(/^[\w.-]{1,60}$/, '1 to 60 letters, digits, "-", "_" or "."');
 
@@ -63,7 +66,7 @@ export const stepName: Rule = is.matching(/^[\w.-]{1,60}$/, '1 to 60 letters, di
  *
  * @typeParam Input the saga's input.
  * @typeParam Outputs the outputs of earlier steps.
- * @typeParam Out this step's output; must be JSON-serializable.
+ * @typeParam Out this step's output, which is stored as JSON.
  */
 export interface StepOptions<Input, Outputs, Out> {
   /** Performs the step. Must be idempotent: it may be called more than once, with the same `context.key`. */

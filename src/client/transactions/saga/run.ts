@@ -8,7 +8,7 @@
  */
 import type { Scheduled } from "../../../environment.ts";
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
-import { textOf } from "../../../shared/wire/byte-string.ts";
+import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { retryDelayMs } from "../../connection/retry-policy.ts";
@@ -17,7 +17,7 @@ import { comparison, deleteOp, isAbsent, putOp, rangeRequest } from "../../kv/re
 import { hasCode, Wait } from "../../kv/wait.ts";
 import type { TtlLeases } from "../../session/ttl-leases.ts";
 import type { Ownership } from "../ownership.ts";
-import { SagaAttempt } from "./attempt.ts";
+import { SagaAttempt, storedOutput } from "./attempt.ts";
 import { sagaCompensated } from "./errors.ts";
 import type { SagaPlan, Step } from "./plan.ts";
 import { encodeRecord, isUnderWay, type SagaPlace, type SagaRecord } from "./record.ts";
@@ -56,6 +56,8 @@ export interface Claimed {
 
 /** The largest record, as JSON; etcd takes 1.5 MiB in all. */
 export const MOST_RECORD = 900_000;
+/** An output of so many bytes is kept even in a full record: 100 of them fit in the rest of a request. */
+const SMALL_OUTPUT = 1_024;
 const MOST_PAUSE_MS = 10_000;
 
 export class Run {
@@ -169,12 +171,13 @@ export class Run {
     const busy = this.#attempts.size + this.#pauses.size + more;
     const moment = { at: store.clock.wallClock(), busy, leaving: this.#leaving };
     const next = transition(plan, record, happening, moment);
-    // What came with nothing is not too large: a compensation that was done must not fail for what steps returned.
     if (happening.is !== "done" || happening.output === undefined) return next;
-    if (encodeRecord(next.record).length <= MOST_RECORD) return next;
-    const reason = `the step ran, but its output makes the saga record exceed ${MOST_RECORD} bytes: return less data`;
-    const { step, kind } = happening;
-    return transition(plan, record, { is: "failed", step, kind, reason, final: true, clean: false }, moment);
+    const bytes = encodeRecord(next.record).length;
+    if (bytes <= MOST_RECORD) return next;
+    // The step has done its work, so it succeeds with as much of its output as the record can hold.
+    const free = byteStringOfText(JSON.stringify(happening.output)).length - (bytes - MOST_RECORD);
+    const output = storedOutput(happening.output, this.#parts.path, happening.step, Math.max(free, SMALL_OUTPUT));
+    return transition(plan, record, { ...happening, output }, moment);
   }
 
   /** Makes a decision durable. Null: there was nothing to decide. @throws QuorateError if it is owned no longer */
@@ -257,6 +260,7 @@ export class Run {
     const { input, steps } = this.#record;
     const attempt = new SagaAttempt(step, begin, {
       clock: store.clock,
+      what: path,
       input,
       id: this.id,
       path: `${path}/${encodeURIComponent(this.id)}`,

@@ -5,7 +5,7 @@
 
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { describe } from "../../../shared/arguments/describe.ts";
-import { stringifyResult } from "../../../shared/arguments/json.ts";
+import { stringifyResult } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { partiallyCommitted } from "../errors.ts";
 import { sha256 } from "../sha256.ts";
@@ -90,7 +90,7 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
   return {
     createTable: statements.create,
     async sweep(olderThanMs) {
-      is.duration(olderThanMs, "barrier.sweep", "olderThanMs");
+      olderThanMs = is.duration(olderThanMs, "barrier.sweep", "olderThanMs");
       return await transaction((tx) => change(tx, statements.sweep, [Math.floor(now() - olderThanMs)]));
     },
     async once<T>(key: string, work: (tx: Tx) => Promise<T> | T): Promise<Passed<T>> {
@@ -120,7 +120,7 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
           return { did: "duplicate", result: (own.result === null ? undefined : JSON.parse(own.result)) as T };
         }
         const result = await work(tx);
-        const text = result === undefined ? undefined : stringifyResult(result, "barrier.once", "result");
+        const text = stringifyResult(result, `sqlBarrier ${table}: the result`);
         // Runs for every result: it shows whether the work caught an error that had ended the transaction.
         if (
           (await change(tx, statements.update, [text === undefined ? null : asciiJson(text), branch, operation])) !== 1

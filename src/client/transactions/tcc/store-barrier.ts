@@ -5,7 +5,7 @@
  */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
-import { stringifyResult } from "../../../shared/arguments/json.ts";
+import { stringifyResult } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
 import { bytesOf } from "../../../shared/wire/byte-string.ts";
@@ -42,6 +42,8 @@ interface Row {
 
 const WEEK_MS = 604_800_000;
 const KEPT_MARGIN_MS = 60_000;
+/** The default limit of a request. A larger result would fail the commit. */
+const MAX_RESULT_BYTES = 1.5 * 1024 * 1024;
 
 /**
  * Creates an idempotency barrier in the key-value store.
@@ -94,9 +96,8 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         }
         if (own !== null) return { did: "duplicate", result: own.result as T };
         const result = await work(tx);
-        // A duplicate call gets the stored result, which must equal this one.
-        stringifyResult(result, "barrier.once", "result");
-        put(operation, { by: operation, result });
+        const text = stringifyResult(result, `storeBarrier ${JSON.stringify(name)}: the result`, MAX_RESULT_BYTES);
+        put(operation, { by: operation, result: text === undefined ? undefined : JSON.parse(text) });
         return { did: "done", result };
       };
       const attempt = async (): Promise<Passed<T>> => {

@@ -31,7 +31,7 @@ import { type SagaDefinition, type SagaOptions, Sagas, type SagaType } from "../
  * A service in a try-confirm-cancel (TCC) transaction.
  *
  * @typeParam Input the input passed to every service.
- * @typeParam Out the result of `try`; must be JSON-serializable.
+ * @typeParam Out the result of `try`, which is stored as JSON.
  */
 export interface TccService<Input, Out> {
   /** Makes a reservation. `context.key` ends with `/try`. */

@@ -171,7 +171,7 @@ export class Delivery<T = unknown> {
    * line.
    */
   async retryWith(delayMs: number, beside: (place: MessagePlace) => readonly RequestOp[]): Promise<void> {
-    delay(delayMs, "message.retryWith", "delayMs");
+    delayMs = delay(delayMs, "message.retryWith", "delayMs");
     this.#begin();
     await this.#giveBack(delayMs, beside);
   }

@@ -159,7 +159,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
 
   /** Sends messages in batches. Not atomic. With a `key` they keep array order, and none is sent after a failure. */
   async sendAll(values: readonly In[], options?: SendOptions): Promise<readonly Sent[]> {
-    is.arrayOf(is.anything)(values, "queue.sendAll", "values");
+    values = is.listOf(is.anything)(values, "queue.sendAll", "values");
     options = checkOptions("queue.sendAll", options, SEND);
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.sendAll(values, traced));

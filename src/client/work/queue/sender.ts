@@ -51,7 +51,7 @@ export const SEND: Spec<SendOptions> = {
   delayMs: delay,
   id: identifier,
   headers: messageHeaders,
-  affinity: is.string,
+  affinity: is.orNumber(is.string),
   [MISPLACED]: {
     ttl: "queue messages do not expire; submit a task with queueMs instead",
     attempts: "set attempts in q.queue()",

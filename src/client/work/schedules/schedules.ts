@@ -14,10 +14,8 @@
  * tasks are kept, since a time is a task's id. Made up for are at most a thousand times.
  */
 
-import { checkOptions, invalidArgument, nullable, required, type Spec } from "../../../shared/arguments/check.ts";
-import { jsonValue } from "../../../shared/arguments/json.ts";
+import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -34,9 +32,10 @@ import type { SessionSource } from "../../session/session.ts";
 import { outsideTrace } from "../../telemetry/tracing.ts";
 import { isLasting } from "../tasks/errors.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
-import { encodeGiven, encodeJson } from "../tasks/record.ts";
+import { checkSize, encodeJson } from "../tasks/record.ts";
 import type { TaskType } from "../tasks/tasks.ts";
 import { nextTime, type When } from "./calendar.ts";
+import { checkSchedule } from "./check-schedule.ts";
 
 /** Policy for runs missed while no scheduler ran: skip them, submit one task, or submit one each (up to 1000). */
 export type Missed = "skip" | "once" | "all";
@@ -78,18 +77,6 @@ const DOUBT_MS = 60_000;
 /** Schedules handled per event-loop iteration. Evaluating a cron pattern in a time zone is slow. */
 const BATCH = 100;
 
-const SCHEDULE: Spec<Extract<Schedule, { cron: string }> & { everyMs: number }> = {
-  cron: is.nonEmptyText,
-  timeZone: is.nonEmptyText,
-  everyMs: is.number(1_000, Number.MAX_SAFE_INTEGER),
-  task: required(is.nameOf("task")),
-  input: nullable(jsonValue),
-  missed: is.oneOf("skip", "once", "all"),
-  // A schedule from `list()` may be put again.
-  name: is.anything,
-  next: is.anything,
-};
-
 /** Cron and interval schedules. Each run submits one task, however many processes run the scheduler. */
 export class Schedules {
   readonly #sessions: SessionSource;
@@ -112,11 +99,7 @@ export class Schedules {
   async put(name: string, options: ScheduleOptions, call?: CallOptions): Promise<number | null> {
     identifier(name, "schedules.put", "name");
     call = checkOptions("schedules.put", call, is.CALL);
-    options = checkOptions("schedules.put", options, SCHEDULE);
-    if ("cron" in options === "everyMs" in options)
-      throw invalidArgument("schedules.put: give exactly one of cron and everyMs");
-    if ("everyMs" in options && "timeZone" in options)
-      warnOnce("schedules.put: timeZone is ignored with everyMs; use cron for local times");
+    options = checkSchedule(options);
     const { missed = "once" } = options;
     const key = keyOf(name);
     if (name.length > LONGEST_NAME) {
@@ -136,7 +119,9 @@ export class Schedules {
       const next = standing === null ? first : Math.min(standing.next, first ?? Number.POSITIVE_INFINITY);
       const madeUp = standing?.madeUp ?? 0;
       // Smaller than what a store takes, since who fires it writes more beside it.
-      const put = putOp(key, encodeGiven({ ...options, missed, next, madeUp } satisfies Kept, "a schedule"));
+      const value = encodeJson({ ...options, missed, next, madeUp } satisfies Kept);
+      checkSize(value.length, "a schedule");
+      const put = putOp(key, value);
       const compare = [comparison(key, { modRevision: before?.modRevision ?? 0 })];
       const { succeeded } = await wait.write("schedules.put", () =>
         store.txn({ compare, success: [put], failure: [] }, wait.call()),

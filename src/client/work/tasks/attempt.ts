@@ -15,7 +15,7 @@ import { deleteOp, putOp, putRequest } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
 import type { TaskOutcome } from "./dependencies.ts";
 import { taskCancelled, taskTimeout } from "./errors.ts";
-import { encodeGiven, type Job, type TaskKeys } from "./record.ts";
+import { encodeCheckpoint, encodeResult, type Job, type TaskKeys } from "./record.ts";
 
 /** Fenced writes of text or bytes, which succeed only while this worker holds the task. */
 export interface TaskGuard {
@@ -38,9 +38,9 @@ export interface TaskContext<State = unknown> {
   readonly state: State | null;
   /** Returns the outcomes of the tasks listed in `after`, in the same order. */
   dependencies(this: void): Promise<readonly TaskOutcome[]>;
-  /** Saves state for the next attempt. @throws QuorateError `FENCED`; `INVALID_ARGUMENT` if not JSON or over 1.3 MB */
+  /** Saves state as JSON for the next attempt. Over 1.3 MB it is skipped with a warning. @throws QuorateError `FENCED` */
   checkpoint(this: void, state: State): Promise<void>;
-  /** Reports progress to `TaskHandle.progress`. @throws QuorateError as for `checkpoint` */
+  /** Reports progress, as JSON, to `TaskHandle.progress`. @throws QuorateError `FENCED` */
   progress(this: void, value: unknown): Promise<void>;
   /** Resets the heartbeat timeout, as `checkpoint` and `progress` also do. */
   heartbeat(this: void): void;
@@ -65,6 +65,8 @@ const MOST_EFFECTS = 48;
 
 /** What an attempt is made of. */
 export interface AttemptParts<State> {
+  /** Names the task type in warnings. */
+  readonly what: string;
   readonly delivery: Delivery<Job>;
   readonly keys: TaskKeys;
   readonly clock: Clock;
@@ -79,6 +81,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   readonly attempt: number;
   readonly fence: bigint;
   readonly guard: TaskGuard;
+  readonly #what: string;
   readonly #delivery: Delivery<Job>;
   readonly #keys: TaskKeys;
   readonly #clock: Clock;
@@ -96,7 +99,8 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   #beat: Scheduled | null = null;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
 
-  constructor({ delivery, keys, clock, limits, state, dependencies }: AttemptParts<State>) {
+  constructor({ what, delivery, keys, clock, limits, state, dependencies }: AttemptParts<State>) {
+    this.#what = what;
     this.#delivery = delivery;
     this.#keys = keys;
     this.#clock = clock;
@@ -149,8 +153,9 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     return this.#effects;
   }
 
-  get effectBytes(): number {
-    return this.#effectBytes;
+  /** @throws QuorateError `INVALID_ARGUMENT` if the effects are too large */
+  encodeResult(value: unknown): ByteString {
+    return encodeResult(value, `${this.#what}: the result`, this.#effectBytes);
   }
 
   /** There may be a checkpoint of it, or what it told of its progress. */
@@ -159,7 +164,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   }
 
   readonly checkpoint = (state: State): Promise<void> => {
-    const put = this.#keep(this.#keys.checkpoint(this.id), state, "a checkpoint");
+    const put = this.#keep(this.#keys.checkpoint(this.id), encodeCheckpoint(state, `${this.#what}: a checkpoint`));
     return unheard(
       put.then(() => {
         this.#state = state;
@@ -168,12 +173,13 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   };
 
   readonly progress = (value: unknown): Promise<void> =>
-    unheard(this.#keep(this.#keys.progress(this.id), value, "a progress value"));
+    unheard(this.#keep(this.#keys.progress(this.id), encodeResult(value, `${this.#what}: a progress value`)));
 
-  async #keep(key: ByteString, value: unknown, what: string): Promise<void> {
+  async #keep(key: ByteString, value: ByteString | null): Promise<void> {
     this.heartbeat();
+    if (value === null) return;
     this.#keeps = true;
-    await this.#inOrder(putOp(key, encodeGiven(value, what)));
+    await this.#inOrder(putOp(key, value));
   }
 
   /** One after the other, also when the handler does not wait: a checkpoint never goes back. */

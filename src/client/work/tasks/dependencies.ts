@@ -10,7 +10,7 @@
  * release it: so a graph goes on as long as anybody could work on it at all, whoever dies.
  */
 
-import { invalidArgument, type Rule } from "../../../shared/arguments/check.ts";
+import { ignoringFalsy, invalidArgument, type Rule } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
@@ -68,14 +68,15 @@ const taskReference: Rule = (value, call, name) => {
   return value;
 };
 
-export const dependencyList: Rule = (value, call, name) => {
+export const dependencyList: Rule = ignoringFalsy((value, call, name) => {
+  value = is.listOf(taskReference)(value, call, name);
   if (Array.isArray(value) && value.length > MOST_DEPENDENCIES) {
     throw invalidArgument(
       `${call}: ${name} has ${value.length} tasks, limit is ${MOST_DEPENDENCIES}; join them in stages`,
     );
   }
-  return is.arrayOf(taskReference)(value, call, name);
-};
+  return value;
+});
 
 /** @throws QuorateError `MALFORMED` */
 export function decodeBlocked(key: ByteString, value: ByteString): Blocked {

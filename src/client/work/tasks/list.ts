@@ -26,7 +26,7 @@ export interface TaskListOptions extends ReadOptions {
 
 const LIST: Spec<TaskListOptions> = {
   ...is.READ,
-  limit: is.orInfinity(is.integer(0)),
+  limit: is.orInfinity(is.number(0)),
   state: taskState,
   prefix: is.text,
 };

@@ -1,7 +1,7 @@
 /** What is kept of a task beside its message, and where: below `task/<type>//`, beside the keys of its queue. */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
-import { stringifyExact, stringifyResult } from "../../../shared/arguments/json.ts";
+import { stringifyResult, warnTooLarge } from "../../../shared/arguments/result.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { decodeJson } from "../../kv/codec.ts";
@@ -221,25 +221,29 @@ export function encodeJson(value: unknown): ByteString {
 }
 
 /**
- * What a handler gives, as JSON.
- * @param what names it: `its result`
- * @throws QuorateError `INVALID_ARGUMENT` if JSON cannot say it, or it is too large
+ * Encodes a handler's return value or progress report, in the space that `effectBytes` of effects leave.
+ * @param what names it in a warning
+ * @throws QuorateError `INVALID_ARGUMENT` if the effects alone are too large: they cannot commit, so the work is not done
  */
-export function encodeGiven(value: unknown, what: string): ByteString {
-  return withinLimit(stringifyExact(value ?? null, "task", what), what, 0);
+export function encodeResult(value: unknown, what: string, effectBytes = 0): ByteString {
+  checkSize(effectBytes, "the set of a task's effects");
+  return byteStringOfText(stringifyResult(value, what, LARGEST - effectBytes) ?? "null");
 }
 
-/** As `encodeGiven`, for a handler's return value, which is written together with `effectBytes` of effects. */
-export function encodeResult(value: unknown, effectBytes: number): ByteString {
-  return withinLimit(stringifyResult(value, "task", "its result"), "its result", effectBytes);
+/** Null if it is too large. The next attempt can continue from an earlier checkpoint, but not from part of this one. */
+export function encodeCheckpoint(state: unknown, what: string): ByteString | null {
+  const encoded = byteStringOfText(stringifyResult(state, what) ?? "null");
+  if (encoded.length <= LARGEST) return encoded;
+  warnTooLarge(what, encoded.length, LARGEST, "the previous checkpoint is kept");
+  return null;
 }
 
-function withinLimit(json: string, what: string, besideBytes: number): ByteString {
-  const encoded = byteStringOfText(json);
-  const bytes = encoded.length + besideBytes;
-  if (bytes <= LARGEST) return encoded;
-  const size = besideBytes === 0 ? `has ${bytes} bytes as JSON` : `and its effects have ${bytes} bytes`;
-  throw invalidArgument(`${what} ${size}, limit is ${LARGEST}; store the data separately and pass a reference`);
+/** @throws QuorateError `INVALID_ARGUMENT` if one request cannot hold so many bytes together with a task's keys */
+export function checkSize(bytes: number, what: string): void {
+  if (bytes <= LARGEST) return;
+  throw invalidArgument(
+    `${what} has ${bytes} bytes, limit is ${LARGEST}; store the data separately and pass a reference`,
+  );
 }
 
 /** @throws QuorateError `MALFORMED` */

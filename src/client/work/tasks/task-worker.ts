@@ -32,7 +32,7 @@ import { TaskHandle } from "./handle.ts";
 import { Joiner } from "./joiner.ts";
 import type { KeyLimits } from "./options.ts";
 import type { TaskPlace } from "./place.ts";
-import { encodeResult, type Job, LARGEST_INLINE } from "./record.ts";
+import { type Job, LARGEST_INLINE } from "./record.ts";
 import { followSignals } from "./signals.ts";
 
 /** Options of a task worker. */
@@ -224,7 +224,8 @@ export class TaskWorker implements AsyncDisposable {
     if (this.#parts.consumer.closing) return await delivery.unused();
     const dependencies = (): Promise<readonly TaskOutcome[]> => this.#dependencies(task);
     const { clock } = store;
-    const attempt = new Attempt<unknown>({ delivery, keys, clock, limits, state, dependencies });
+    const what = `task ${JSON.stringify(place.type)}`;
+    const attempt = new Attempt<unknown>({ what, delivery, keys, clock, limits, state, dependencies });
     this.#running.set(id, attempt);
     begun(attempt);
     task.recordStart();
@@ -248,7 +249,7 @@ export class TaskWorker implements AsyncDisposable {
       const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
       return await traceProcess<Outcome>(destination, message, async () => {
         const result = await attempt.run(() => handler(value.input, attempt));
-        return { is: "done", result: encodeResult(result, attempt.effectBytes), returned: result };
+        return { is: "done", result: attempt.encodeResult(result), returned: result };
       });
     } catch (error) {
       // A handler that was told to stop says so in its own words.

@@ -55,7 +55,7 @@ import { Tickets } from "./tickets.ts";
 export type { SubmitOptions, TaskOptions };
 
 /**
- * Runs a task. The result must be JSON-serializable.
+ * Runs a task. The result is stored as JSON.
  *
  * @typeParam In the submitted input, decoded from JSON.
  * @typeParam Out the result.

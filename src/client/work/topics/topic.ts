@@ -133,7 +133,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
 
   /** Publishes messages in batches. Not atomic. With a `key`, or a single partition, they keep array order. */
   async publishAll(values: readonly In[], options?: PublishOptions): Promise<readonly Published[]> {
-    is.arrayOf(is.anything)(values, "topic.publishAll", "values");
+    values = is.listOf(is.anything)(values, "topic.publishAll", "values");
     options = checkOptions("topic.publishAll", options, PUBLISH);
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.publishAll(values, traced));

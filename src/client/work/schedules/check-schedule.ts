@@ -1,0 +1,66 @@
+/** Validates the options of `schedules.put`. */
+import { checkOptions, invalidArgument, nullable, required, type Spec } from "../../../shared/arguments/check.ts";
+import { describe, isPlainObject } from "../../../shared/arguments/describe.ts";
+import { jsonValue } from "../../../shared/arguments/json.ts";
+import { intendedOption } from "../../../shared/arguments/near-miss.ts";
+import { stringifyResult } from "../../../shared/arguments/result.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import { warnOnce } from "../../../shared/arguments/warning.ts";
+
+const CALL = "schedules.put";
+
+const SCHEDULE: Spec<Record<string, unknown>> = {
+  cron: is.nonEmptyText,
+  timeZone: is.nonEmptyText,
+  everyMs: is.number(1_000, Number.MAX_SAFE_INTEGER),
+  task: required(is.nameOf("task")),
+  input: nullable(jsonValue),
+  missed: is.oneOf("skip", "once", "all"),
+  // A schedule from `list()` may be put again.
+  name: is.anything,
+  next: is.anything,
+};
+
+const OPTIONS = ["cron", "timeZone", "everyMs", "task", "input", "missed"];
+
+/**
+ * Returns the options together with the caller's own fields, such as a description, which `list()` gives back.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
+export function checkSchedule<T extends object>(given: T): T {
+  const isPlain = typeof given === "object" && given !== null && isPlainObject(given);
+  const fields = isPlain ? Object.entries(given) : [];
+  const extra = fields.filter(([key, value]) => isExtra(given, key, value));
+  const known = isPlain ? Object.fromEntries(fields.filter((field) => !extra.includes(field))) : given;
+  const options = checkOptions(CALL, known, SCHEDULE);
+  if ("cron" in options === "everyMs" in options)
+    throw invalidArgument(`${CALL}: give exactly one of cron and everyMs`);
+  if ("everyMs" in options && "timeZone" in options)
+    warnOnce(`${CALL}: timeZone is ignored with everyMs; use cron for local times`);
+  for (const [key] of extra) {
+    const meant = intendedOption(key, OPTIONS);
+    const advice = meant === undefined ? `the options are ${OPTIONS.join(", ")}` : `did you mean ${meant}?`;
+    warnOnce(`${CALL}: unknown option ${describe(key)} is stored but has no effect; ${advice}`);
+  }
+  const stored = stringifyResult(Object.fromEntries(extra), `${CALL}: an unknown option`) ?? "{}";
+  return { ...(JSON.parse(stored) as object), ...options } as T;
+}
+
+/** False for an option, and for a misspelled one without which the schedule is invalid or runs at other times. */
+function isExtra(given: object, key: string, value: unknown): boolean {
+  if (Object.hasOwn(SCHEDULE, key) || value === undefined) return false;
+  const has = (option: string): boolean => Reflect.get(given, option) !== undefined;
+  if (!has("task") || !(has("cron") || has("everyMs"))) return false;
+  const meant = intendedOption(key, OPTIONS);
+  if (meant === undefined || has(meant)) return true;
+  return meant !== "missed" && !(meant === "timeZone" && has("cron") && isLocalZone(value));
+}
+
+/** Whether the value names a time zone other than the default, UTC. */
+function isLocalZone(value: unknown): boolean {
+  try {
+    return new Intl.DateTimeFormat("en", { timeZone: String(value) }).resolvedOptions().timeZone !== "UTC";
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * JSON for what a handler returns or reports. Its work is done by then, so nothing here throws: a value is stored as
+ * far as JSON and the size limit allow, and any loss gets one warning per handler.
+ */
+
+import { describe } from "./describe.ts";
+import { describeLoss } from "./json.ts";
+import { warnOnce } from "./warning.ts";
+
+/** Bound the copy of an object graph such as an HTTP client's response, which reaches its sockets. */
+const MAX_COPIED_VALUES = 200_000;
+const MAX_COPIED_DEPTH = 100;
+
+const encoder = new TextEncoder();
+
+/**
+ * Returns what `JSON.stringify` returns. Where that throws, a BigInt becomes a decimal string, and a circular reference
+ * or a getter that throws is omitted. Above `maxBytes`, the largest fields or else the whole value become null.
+ * @param what names the value in the warning: `task "resize": the result`
+ */
+export function stringifyResult(value: unknown, what: string, maxBytes: number = Infinity): string | undefined {
+  if (value === undefined) return undefined;
+  let text: string | undefined;
+  try {
+    text = JSON.stringify(value);
+    const loss = describeLoss(value);
+    if (loss !== null) warnLossy(what, `loses data as JSON (${loss}): use plain data`);
+  } catch (error) {
+    const why = error instanceof Error ? String(error.message).split("\n")[0] : describe(error);
+    warnLossy(what, `is stored only as far as JSON allows (${why}): use plain data`);
+    text = JSON.stringify(copy(value, "", [], { values: MAX_COPIED_VALUES }));
+  }
+  // A UTF-16 code unit takes at most three bytes.
+  if (text === undefined || 3 * text.length <= maxBytes) return text;
+  const bytes = byteLength(text);
+  if (bytes <= maxBytes) return text;
+  warnTooLarge(what, bytes, maxBytes, "it is stored as null, or with its largest fields set to null");
+  return withoutLargestFields(JSON.parse(text), bytes - maxBytes);
+}
+
+/** @param consequence what happens in place of storing the value */
+export function warnTooLarge(what: string, bytes: number, maxBytes: number, consequence: string): void {
+  const message = `${what} has ${bytes} bytes as JSON, limit is ${maxBytes}, so ${consequence}; store the data separately and pass a reference`;
+  warnOnce(message, "QUORATE_LOSSY_RESULT", `${what} is too large`);
+}
+
+function warnLossy(what: string, problem: string): void {
+  warnOnce(`${what} ${problem}`, "QUORATE_LOSSY_RESULT", what);
+}
+
+/** Keeps small fields, such as the ID that a compensation needs. */
+function withoutLargestFields(value: unknown, excessBytes: number): string {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return "null";
+  const fields = new Map<string, unknown>(Object.entries(value));
+  const sizes = Array.from(fields, ([key, field]) => ({ key, bytes: byteLength(JSON.stringify(field)) }));
+  for (const { key, bytes } of sizes.sort((a, b) => b.bytes - a.bytes)) {
+    fields.set(key, null);
+    excessBytes -= bytes - "null".length;
+    if (excessBytes <= 0) return JSON.stringify(Object.fromEntries(fields));
+  }
+  return "null";
+}
+
+/** A plain copy of `given`, for which `JSON.stringify` does not throw. */
+function copy(given: unknown, key: string, ancestors: readonly object[], budget: { values: number }): unknown {
+  const toJson = attempt(() => (given as { toJSON?: unknown } | null)?.toJSON);
+  const value = typeof toJson === "function" ? attempt(() => toJson.call(given, key)) : given;
+  if (typeof value === "bigint") return String(value);
+  if (typeof value !== "object" || value === null) return typeof value === "function" ? undefined : value;
+  if (ancestors.includes(value) || ancestors.length === MAX_COPIED_DEPTH) return undefined;
+  const path = [...ancestors, value];
+  return attempt(() => {
+    const keys = Array.isArray(value) ? Array.from(value.keys(), String) : Object.keys(value);
+    budget.values -= keys.length;
+    if (budget.values < 0) return undefined;
+    const field = (name: string): unknown => attempt(() => copy(Reflect.get(value, name), name, path, budget));
+    return Array.isArray(value) ? keys.map(field) : Object.fromEntries(keys.map((name) => [name, field(name)]));
+  });
+}
+
+/** Getters, proxies and `toJSON` can throw. */
+function attempt(read: () => unknown): unknown {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
+
+function byteLength(text: string): number {
+  return encoder.encode(text).length;
+}

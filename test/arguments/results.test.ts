@@ -1,0 +1,122 @@
+/** What a handler or step returns, reports or throws never fails work that was done. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
+import { decodeBody } from "../../src/client/transactions/http/wire.ts";
+import { saga, storeBarrier, tcc } from "../../src/core.ts";
+import { join } from "../work/program.ts";
+import { captureWarnings } from "./support.ts";
+
+const fail = (): never => {
+  throw new Error("failed");
+};
+const circular: { id: number; children: object[] } = { id: 1, children: [] };
+circular.children.push({ parent: circular, id: 2 });
+const deep = Array.from({ length: 100_000 }).reduce<unknown>((inner) => [inner], null);
+const shallow = Array.from({ length: 100 }).reduce<unknown>((inner) => [inner], null);
+
+/** Each value, and what is stored of it. */
+const LOSSY: readonly (readonly [given: unknown, stored: unknown])[] = [
+  [{ mean: Number.NaN }, { mean: null }],
+  [Buffer.of(1), { type: "Buffer", data: [1] }],
+  [
+    [1, undefined],
+    [1, null],
+  ],
+  [new Set([1]), {}],
+  [new Response("sent"), {}],
+  [{ reason: new Error("a"), retry: fail }, { reason: {} }],
+  [
+    { id: 2n ** 64n, at: new Date(0) },
+    { id: "18446744073709551616", at: "1970-01-01T00:00:00.000Z" },
+  ],
+  [circular, { id: 1, children: [{ id: 2 }] }],
+  [Object.defineProperty({ id: 1, other: { toJSON: fail } }, "body", { get: fail, enumerable: true }), { id: 1 }],
+  [deep, shallow],
+];
+const LARGE = { id: 7, rows: "é".repeat(900_000) };
+
+test("a task stores what JSON gives of its result, checkpoint and progress, with one warning each", async (t) => {
+  const warnings = captureWarnings(t);
+  const world = new MemoryWorld();
+  const states: unknown[] = [];
+  const type = join(world).q.tasks.define("lossy", async (at: number, { attempt, state, progress, checkpoint }) => {
+    const [given] = LOSSY[at] ?? [];
+    await progress(given);
+    if (attempt === 1) await checkpoint(given).then(fail);
+    states[at] = state;
+    return given;
+  });
+  type.start();
+  for (const [at, [, stored]] of LOSSY.entries()) {
+    assert.deepEqual(await world.play((await world.play(type.submit(at))).result()), stored);
+    assert.deepEqual(states[at], stored);
+  }
+  assert.deepEqual(
+    warnings,
+    ["a progress value", "a checkpoint", "the result"].map(
+      (what) => `task "lossy": ${what} loses data as JSON (NaN at .mean): use plain data`,
+    ),
+  );
+});
+
+test("saga steps, TCC services and barriers store what JSON gives, and nothing is undone", async (t) => {
+  const warnings = captureWarnings(t);
+  const world = new MemoryWorld();
+  const { q } = join(world);
+  const cases = [...LOSSY, [LARGE, { id: 7, rows: null }] as const];
+  const run = (at: number): unknown => cases[at]?.[0];
+  const sagas = q.sagas.define("lossy", saga<number>().step("a", { run, compensate: fail }));
+  const trips = q.tcc.define("lossy", tcc<number>().service("a", { try: run, confirm: run, cancel: fail }));
+  const barrier = storeBarrier(q.kv, "lossy");
+  for (const [at, [given, stored]] of cases.entries()) {
+    assert.deepEqual(await world.play((await world.play(sagas.start(at))).result()), { a: stored });
+    assert.deepEqual(await world.play((await world.play(trips.start(at))).result()), { a: stored });
+    assert.equal((await world.play(barrier.once(`${at}/run`, () => given))).did, "done");
+    assert.deepEqual(await world.play(barrier.once(`${at}/run`, fail)), { did: "duplicate", result: stored });
+  }
+  assert.equal(warnings.filter((text) => text.startsWith("saga/lossy: the output of step a ")).length, 2);
+});
+
+test("a task with too large a result is done and commits its effects; too large a checkpoint is skipped", async (t) => {
+  const warnings = captureWarnings(t);
+  const world = new MemoryWorld();
+  const { q } = join(world);
+  const type = q.tasks.define("large", async (isText: boolean, { attempt, state, checkpoint, progress, effect }) => {
+    await progress(LARGE);
+    await checkpoint("small");
+    await checkpoint(LARGE);
+    if (attempt === 1) fail();
+    effect("state", String(state));
+    return isText ? LARGE.rows : LARGE;
+  });
+  type.start();
+  assert.deepEqual(await world.play((await world.play(type.submit(false))).result()), { id: 7, rows: null });
+  assert.equal(await world.play((await world.play(type.submit(true))).result()), null);
+  assert.equal((await world.play(q.kv.get("state")))?.value, "small");
+  assert.equal(warnings.length, 3);
+  for (const warning of warnings) assert.match(warning, /has 1800018 bytes as JSON, limit is \d+, so/);
+});
+
+test("a step that throws something unprintable is compensated like any other", async () => {
+  const world = new MemoryWorld();
+  const thrown: readonly unknown[] = [
+    Object.create(null),
+    Object.assign(new Error(), { message: undefined }),
+    Object.assign(new Error(), { errors: { name: "required" } }),
+    new Error("x".repeat(2_000_000)),
+  ];
+  const run = (at: number): Promise<never> => Promise.reject(thrown[at]);
+  const sagas = join(world).q.sagas.define("throws", saga<number>().step("a", { run, retry: { attempts: 2 } }));
+  for (const at of thrown.keys())
+    await assert.rejects(world.play((await world.play(sagas.start(at))).result()), { code: "SAGA_COMPENSATED" });
+});
+
+test("a number that JavaScript rounds fails the request to an HTTP participant, but not its response", (t) => {
+  const warnings = captureWarnings(t);
+  const body = new TextEncoder().encode('{"id":9007199254740993}');
+  assert.throws(() => decodeBody(body, "request"), { code: "INVALID_ARGUMENT" });
+  assert.deepEqual(decodeBody(body, "response"), { id: 2 ** 53 });
+  assert.match(warnings.join(), /would be read as 9007199254740992/);
+});
