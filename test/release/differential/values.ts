@@ -1,0 +1,133 @@
+/** Edge-case arguments, each with the ordinary argument that its caller means. */
+import fc from "fast-check";
+
+export interface Edge {
+  /** Creates the argument. A function, because iterators can be used only once. */
+  readonly given: () => unknown;
+  /** The ordinary argument. A release handled `given` correctly if it treats both alike. */
+  readonly meant: () => unknown;
+  readonly label: string;
+}
+
+/** Generates all edge cases of one kind of argument. */
+export type Kind = fc.Arbitrary<readonly Edge[]>;
+
+/** Without `meant`, the argument means itself. */
+function edge(given: unknown, ...meant: readonly [] | readonly [unknown]): Edge {
+  return { given: () => given, meant: () => (meant.length === 0 ? given : meant[0]), label: fc.stringify(given) };
+}
+
+const ABSENT = [edge(undefined), edge(null, undefined)];
+/** From `condition && value`, where the value is an object or a function. */
+const FALSY = [false, 0, ""].map((given) => edge(given, undefined));
+const DAY_MS = 86_400_000;
+
+/** Environment variables are strings, and database drivers return BigInts. */
+function spellingsOf(n: number): Edge[] {
+  return [n, String(n), ` ${n}\n`, BigInt(n)].map((given) => edge(given, n));
+}
+
+export function count(min: number, max: number): Kind {
+  return fc.integer({ min, max }).map((n) => [...spellingsOf(n), ...ABSENT, edge(n - 0.5, n), edge(Infinity, 1_000)]);
+}
+
+/** Includes a time that has passed (`dueAt - Date.now()`), and the ways to say "never". */
+export function milliseconds(min: number, max: number): Kind {
+  const never = [Infinity, Number.MAX_SAFE_INTEGER, Number.MAX_VALUE].map((ms) => edge(ms, 20 * DAY_MS));
+  return fc
+    .integer({ min, max })
+    .map((ms) => [...spellingsOf(ms), ...ABSENT, ...never, edge(ms + 0.25, ms), edge(0), edge(-ms, 0), edge("0", 0)]);
+}
+
+export const flag: Kind = fc.constant([
+  ...ABSENT,
+  ...[true, 1, "true", "1"].map((given) => edge(given, true)),
+  ...[0, "", "false", "0"].map((given) => edge(given, false)),
+]);
+
+export const falsy: Kind = fc.constant([...ABSENT, ...FALSY]);
+
+/** Database IDs are often numbers. */
+export const text: Kind = fc
+  .tuple(fc.string({ unit: "grapheme", minLength: 1, maxLength: 5 }), fc.integer({ min: 1, max: 999 }))
+  .map(([word, n]) => [...ABSENT, edge(word), edge(""), edge(n, String(n)), edge(BigInt(n), String(n))]);
+
+/** Text that was cut in the middle of an emoji. Only for calls in which nothing depends on the damaged character. */
+export const remark: Kind = text.map((edges) => [...edges, edge("cut \ud83d"), edge(new Error("why"), "Error: why")]);
+
+export function list(items: readonly unknown[]): Kind {
+  const iterator = { given: () => items.values(), meant: () => items, label: "an iterator" };
+  return fc.constant([
+    ...ABSENT,
+    ...FALSY,
+    edge(items),
+    edge([]),
+    edge(new Set(items), items),
+    iterator,
+    edge(items[0], [items[0]]),
+  ]);
+}
+
+/** What a method receives in place of its options when it is a callback of `Array.map` or `process.on`. */
+export const noOptions: Kind = fc
+  .nat(100)
+  .map((index) => [
+    ...ABSENT,
+    ...[0, index, false, "SIGTERM", { traceId: index }].map((given) => edge(given, undefined)),
+  ]);
+
+/** An object of options that also serves another call. */
+export const sharedOptions: Kind = fc.constant(
+  [{ timeoutMs: 30_000 }, { attempts: 5 }, { retry: { attempts: 5 } }, { name: "a", description: "b" }].map((given) =>
+    edge(given, undefined),
+  ),
+);
+
+class Row {
+  id = 1;
+  save(): void {}
+}
+
+/** JSON changes these, but the receiver gets all of their data. */
+const PRESERVED: readonly unknown[] = [
+  Buffer.from("ab"),
+  Uint8Array.of(1, 2),
+  [1, undefined],
+  new Date(0),
+  new Row(),
+  { id: 1, onDone: () => undefined, tag: Symbol("a"), none: undefined },
+  "cut \ud83d",
+  -0,
+  2 ** 64,
+];
+
+/** JSON loses the contents of these. */
+const EMPTIED: readonly unknown[] = [
+  Number.NaN,
+  Infinity,
+  new Set([1]),
+  new Map([[1, 2]]),
+  new Error("a"),
+  new Date(Number.NaN),
+  new ArrayBuffer(1),
+  new Response("a"),
+  /a/,
+  () => 1,
+  undefined,
+];
+
+/** Each value on its own, or inside a generated document. */
+function placed(values: readonly unknown[]): Kind {
+  const place = fc.tuple(fc.nat(2), fc.jsonValue({ maxDepth: 1 }));
+  return fc
+    .tuple(...values.map(() => place))
+    .map((places) =>
+      places.map(([depth, other], at) =>
+        edge([values[at], { other, value: values[at] }, [other, [values[at]]]][depth]),
+      ),
+    );
+}
+
+export const input: Kind = placed(PRESERVED);
+
+export const result: Kind = placed([...PRESERVED, ...EMPTIED]);
