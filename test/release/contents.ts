@@ -6,7 +6,7 @@ import type { Scenario } from "./scenarios/scenario.ts";
 import { transactions } from "./scenarios/transactions.ts";
 import { work } from "./scenarios/work.ts";
 
-export const SCENARIOS: Readonly<Record<string, Scenario>> = { ...coordination, ...work, ...transactions };
+export const SCENARIOS: Readonly<Record<string, Scenario>> = { ...coordination, ...transactions, ...work };
 export const ROOT = { name: "root", password: "root password" };
 /** May only read keys under `public/`. */
 export const READER = { name: "reader", password: "pässword" };

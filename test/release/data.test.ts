@@ -1,8 +1,9 @@
-/** Today's code opens the data directories and the backup of each release, and continues the work they hold. */
+/** Today's code opens the data directories, backup and snapshot file of each release, and continues the work they hold. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import * as api from "../../src/index.ts";
+import { quorate } from "../e2e/command.ts";
 import { type Contents, READER, ROOT, readHistory, readKeys, SCENARIOS, type StoredKey } from "./contents.ts";
 import { CURRENT, ENGINES, FIXTURES, readJson, releases, unpack } from "./releases.ts";
 import { Server } from "./server.ts";
@@ -10,8 +11,8 @@ import { Server } from "./server.ts";
 const CLIENT = { sessionTtlMs: 60_000 };
 /** Scenarios run concurrently, because several wait for the same leases to expire. */
 const OPTIONS = { concurrency: true, timeout: 600_000 };
-/** Releases whose backups leave out all keys that are attached to a lease. */
-const BACKUPS_WITHOUT_LEASES = ["e0cf9c7"];
+/** Its backups leave out users and all keys that are attached to a lease, and it has no snapshot files. */
+const FIRST_RELEASE = "e0cf9c7";
 
 async function assertWhole(q: api.Quorate, { keys, history, compactedAt, revision }: Contents): Promise<void> {
   assert.deepEqual(await readKeys(q, revision), keys);
@@ -81,9 +82,26 @@ for (const release of releases()) {
       await using server = await Server.create();
       await server.start(CURRENT);
       await server.cli(CURRENT, "restore", join(directory, "backup.jsonl"));
-      await using q = await api.connect(server.url, CLIENT);
+      const isComplete = release !== FIRST_RELEASE;
+      if (isComplete) await assertPermissions(server);
+      await using q = await api.connect(server.url, { ...CLIENT, ...(isComplete && { user: ROOT }) });
       assert.deepEqual(unleased(await readKeys(q, 0)), unleased(contents.keys));
-      await resumeAll(t, q, contents, !BACKUPS_WITHOUT_LEASES.includes(release));
+      await resumeAll(t, q, contents, isComplete);
+    });
+
+    if (release === FIRST_RELEASE) return;
+
+    test("a snapshot file", OPTIONS, async (t) => {
+      const { directory, contents } = open("snapshot-file");
+      await using server = await Server.create(join(directory, "data"));
+      const flags = [`--data-dir=${server.dataDir}`, `--initial-advertise-peer-urls=${server.peerUrl}`];
+      const restored = await quorate(["snapshot", "restore", join(directory, "snapshot.db"), ...flags]);
+      assert.equal(restored.code, 0, restored.stderr);
+      await server.start(CURRENT);
+      await assertPermissions(server);
+      await using q = await api.connect(server.url, { ...CLIENT, user: ROOT });
+      assert.deepEqual(unleased(await readKeys(q, 0)), unleased(contents.keys));
+      await resumeAll(t, q, contents, true);
     });
   });
 }

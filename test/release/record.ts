@@ -35,7 +35,8 @@ const output = temporaryDirectory();
 
 for (const engine of ENGINES) await recordMember(engine);
 await recordEmbedded();
-await recordBackup();
+await recordSaved("backup", ["backup"], "backup.jsonl");
+await recordSaved("snapshot-file", ["snapshot", "save"], "snapshot.db");
 writeFileSync(join(output, "surface.txt"), `${(await recordSurface(checkout)).join("\n")}\n`);
 cpSync(output, join(FIXTURES, commit), { recursive: true });
 // The scenarios' hanging handlers would keep the process alive.
@@ -47,11 +48,7 @@ async function recordMember(engine: string): Promise<void> {
   await using server = await Server.create(join(directory, "data"));
   const snapshots = (): string[] => globSync("**/*.snap", { cwd: server.dataDir });
   await server.start(checkout, [`--engine=${engine}`, "--snapshot-count=50", "--snapshot-catchup-entries=5"]);
-  await server.post("auth/user/add", READER);
-  await server.post("auth/role/add", { name: "readers" });
-  const perm = { permType: "READ", key: btoa("public/"), range_end: btoa("public0") };
-  await server.post("auth/role/grant", { name: "readers", perm });
-  await server.post("auth/user/grant", { user: READER.name, role: "readers" });
+  await addReader(server);
   const first = await api.connect(server.url, CLIENT);
   const compactedAt = await compact(first);
   const runs = await writeScenarios(first, "snapshot");
@@ -64,9 +61,7 @@ async function recordMember(engine: string): Promise<void> {
 
   await server.start(checkout);
   const before = snapshots();
-  await server.post("auth/user/add", ROOT);
-  await server.post("auth/user/grant", { user: ROOT.name, role: "root" });
-  await server.post("auth/enable");
+  await enableAuthentication(server);
   const second = await api.connect(server.url, { ...CLIENT, user: ROOT });
   runs.push(...(await writeScenarios(second, "log")));
   const contents = await readContents(second, runs, compactedAt);
@@ -85,17 +80,35 @@ async function recordEmbedded(): Promise<void> {
   pack("embedded", directory, contents);
 }
 
-async function recordBackup(): Promise<void> {
+/** Saves a cluster that has users and every scenario with the subcommand `save`. */
+async function recordSaved(name: string, save: readonly string[], file: string): Promise<void> {
   const directory = temporaryDirectory();
   await using server = await Server.create();
   await server.start(checkout);
-  const writer = await api.connect(server.url, CLIENT);
-  const runs = await writeScenarios(writer, "backup");
+  await addReader(server);
+  await enableAuthentication(server);
+  const writer = await api.connect(server.url, { ...CLIENT, user: ROOT });
+  const compactedAt = await compact(writer);
+  const runs = await writeScenarios(writer, name);
   await writer.store.close();
-  await using reader = await api.connect(server.url);
-  const contents = await readContents(reader, runs, 0);
-  await server.cli(checkout, "backup", join(directory, "backup.jsonl"));
-  pack("backup", directory, contents);
+  await using reader = await api.connect(server.url, { user: ROOT });
+  const contents = await readContents(reader, runs, compactedAt);
+  await server.cli(checkout, `--user=${ROOT.name}:${ROOT.password}`, ...save, join(directory, file));
+  pack(name, directory, contents);
+}
+
+async function addReader(server: Server): Promise<void> {
+  await server.post("auth/user/add", READER);
+  await server.post("auth/role/add", { name: "readers" });
+  const perm = { permType: "READ", key: btoa("public/"), range_end: btoa("public0") };
+  await server.post("auth/role/grant", { name: "readers", perm });
+  await server.post("auth/user/grant", { user: READER.name, role: "readers" });
+}
+
+async function enableAuthentication(server: Server): Promise<void> {
+  await server.post("auth/user/add", ROOT);
+  await server.post("auth/user/grant", { user: ROOT.name, role: "root" });
+  await server.post("auth/enable");
 }
 
 async function compact(q: Quorate): Promise<number> {

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
-import { HOUR_MS, type Scenario, WAIT } from "./scenario.ts";
+import { directory } from "../../../src/client/backends/files/index.ts";
+import { eventually } from "../../support/eventually.ts";
+import { temporaryDirectory } from "../releases.ts";
+import { collect, HOUR_MS, type Scenario, WAIT } from "./scenario.ts";
 
 const ALL_BYTES = Uint8Array.from({ length: 256 }, (_, byte) => byte);
 
@@ -100,6 +103,41 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       await q.election(name).campaign("new", WAIT);
       await q.group(name).join("member");
       await (await q.doubleBarrier(name, { parties: 1 }).enter(WAIT)).leave(WAIT);
+    },
+  },
+  "semaphore-waiters": {
+    async write({ q, name }) {
+      const [holder, waiter] = [await q.session({ ttlMs: HOUR_MS }), await q.session({ ttlMs: HOUR_MS })];
+      await q.semaphore(name, { permits: 3, session: holder, label: "holder" }).acquire({ permits: 2 });
+      const semaphore = q.semaphore(name, { permits: 3, session: waiter, label: "waiter" });
+      semaphore.acquire({ permits: 2 }).catch(() => undefined);
+      const isQueued = async (): Promise<void> => assert.equal((await semaphore.standing()).length, 2);
+      await eventually("the waiter is queued", isQueued, { withinMs: WAIT.timeoutMs });
+      return `${holder.id} ${waiter.id}`;
+    },
+    async resume({ q, name, saved }) {
+      const semaphore = q.semaphore(name, { permits: 3 });
+      assert.partialDeepStrictEqual(await semaphore.standing(), [
+        { label: "holder", permits: 2 },
+        { label: "waiter", permits: 2 },
+      ]);
+      await assert.rejects(q.semaphore(name, { permits: 4 }).tryAcquire(), { code: "MISMATCH" });
+      assert.equal(await semaphore.tryAcquire(), null);
+      for (const lease of saved.split(" ")) await q.store.revokeLease(BigInt(lease));
+      await semaphore.acquire({ permits: 3, ...WAIT });
+    },
+  },
+  // Only the metadata is in the cluster.
+  files: {
+    async write({ q, name }) {
+      const files = q.files(name, { storage: directory(temporaryDirectory()) });
+      return JSON.stringify(await files.put("reports/año.txt", "contents"));
+    },
+    async resume({ q, name, saved }) {
+      const files = q.files(name, { storage: directory(temporaryDirectory()) });
+      const { size, checksum } = JSON.parse(saved) as { size: number; checksum: string };
+      await files.rename("reports/año.txt", "renamed.txt");
+      assert.partialDeepStrictEqual(await collect(files.list()), [{ path: "renamed.txt", size, checksum }]);
     },
   },
   services: {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Participant } from "../../../src/index.ts";
+import type { Participant, TransactionRecords } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { HOUR_MS, type Scenario, untilHanging, WAIT } from "./scenario.ts";
 
@@ -22,11 +22,26 @@ function participant(name: string, prepared: ReadonlySet<string>, step: Step): P
   };
 }
 
+function recordsIn(map: Map<string, string>): TransactionRecords {
+  return {
+    ready: async () => undefined,
+    read: async (transaction) => map.get(transaction) ?? null,
+    async replace(transaction, expected, next) {
+      if ((map.get(transaction) ?? null) !== expected) return false;
+      map.set(transaction, next);
+      return true;
+    },
+    delete: async (names) => names.forEach((transaction) => void map.delete(transaction)),
+    list: async () => new Map(map),
+  };
+}
+
 /** The coordinator crashes during one step, and recovery must reach `outcome` everywhere. */
-function inDoubt(crashAt: "prepare" | "commit", outcome: "abort" | "commit"): Scenario {
+function inDoubt(crashAt: "prepare" | "commit", outcome: "abort" | "commit", protocol?: "3pc"): Scenario {
   return {
     async write({ q, name }) {
       let saved = "";
+      const records = new Map<string, string>();
       await untilHanging((hang) => {
         const external = participant(name, new Set(), async (step, transaction) => {
           saved = transaction;
@@ -35,22 +50,25 @@ function inDoubt(crashAt: "prepare" | "commit", outcome: "abort" | "commit"): Sc
         return q.transaction(
           async (tx) => {
             await tx.on(q.kv).put(name, "written");
-            await tx.on(external).touch();
+            await tx.on({ ...external, records: recordsIn(records) }).touch();
           },
-          { timeoutMs: HOUR_MS },
+          { timeoutMs: HOUR_MS, ...(protocol && { protocol }) },
         );
       });
-      return saved;
+      return [saved, ...records.values()].join("\n");
     },
-    async resume({ q, name, saved }) {
+    async resume({ q, name, saved: lines }) {
+      const [saved = "", record] = lines.split("\n");
+      const records = recordsIn(new Map(record === undefined ? [] : [[saved, record]]));
       const prepared = new Set([saved]);
       const steps = new Set<string>();
-      q.transactions.use(
-        participant(name, prepared, async (step, transaction) => {
+      q.transactions.use({
+        ...participant(name, prepared, async (step, transaction) => {
           if (transaction === saved) steps.add(step);
           prepared.delete(transaction);
         }),
-      );
+        records,
+      });
       await eventually(
         "recovery finishes the transaction",
         async () => {
@@ -72,6 +90,7 @@ const notAgain = (): never => assert.fail("a completed step ran again");
 export const transactions: Readonly<Record<string, Scenario>> = {
   "decided-transaction": inDoubt("commit", "commit"),
   "undecided-transaction": inDoubt("prepare", "abort"),
+  "three-phase-transaction": inDoubt("commit", "commit", "3pc"),
   saga: {
     async write({ api, q, name }) {
       await untilHanging((hang) => {

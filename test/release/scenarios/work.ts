@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import { collect, HOUR_MS, type Scenario, untilHanging, WAIT } from "./scenario.ts";
 
 /** Large enough to be stored in several chunks, each with different content. */
@@ -130,6 +131,50 @@ export const work: Readonly<Record<string, Scenario>> = {
       assert.equal((await type.handle("cancelled").status()).state, "cancelled");
     },
   },
+  "task-history": {
+    async write({ q, name }) {
+      const type = q.tasks.type<string, string>(name);
+      const worker = type.work((input) => (input === "done" ? "old result" : Promise.reject(new Error("no disk"))));
+      await (await type.submit("done", { id: "done" })).result(WAIT);
+      for (const [id, input] of [
+        ["failed", "small"],
+        ["large", LARGE],
+      ] as const) {
+        await assert.rejects((await type.submit(input, { id, attempts: 1 })).result(WAIT), { code: "TASK_FAILED" });
+      }
+      await worker.drain();
+      await type.pause();
+      await type.submit("fail", { id: "once", attempts: 1 });
+    },
+    async resume({ q, name }) {
+      const type = q.tasks.type<string, number | string>(name);
+      assert.equal(await type.isPaused(), true);
+      assert.partialDeepStrictEqual(await type.counts(), { waiting: 1, done: 1, failed: 2 });
+      const details = (id: string): Promise<object> => type.handle(id).status({ details: true });
+      assert.partialDeepStrictEqual(await details("done"), { state: "done", input: "done", result: "old result" });
+      const errors = [{ attempt: 1, error: { message: "no disk" } }];
+      assert.partialDeepStrictEqual(await details("failed"), { state: "failed", input: "small", errors });
+      assert.equal(await type.retryFailed(), 2);
+      await using _worker = type.work((input) => (input === "fail" ? Promise.reject(new Error(input)) : input.length));
+      await type.resume();
+      const results = await Promise.all(["failed", "large"].map((id) => type.handle(id).result(WAIT)));
+      assert.deepEqual(results, [5, LARGE.length]);
+      await assert.rejects(type.handle("once").result(WAIT), { code: "TASK_FAILED" });
+      assert.partialDeepStrictEqual(await type.handle("once").status(), { attempts: 1 });
+    },
+  },
+  "paused-queue": {
+    async write({ q, name }) {
+      await q.queue(name).pause();
+      await q.queue(name).send("waiting");
+    },
+    async resume({ q, name }) {
+      const queue = q.queue(name);
+      assert.equal(await queue.isPaused(), true);
+      await queue.resume();
+      assert.deepEqual(labels(await take(queue.consumer(), 1)), ["waiting"]);
+    },
+  },
   schedules: {
     async write({ q, name }) {
       await q.schedules.put(name, { everyMs: 1_000, task: name, input: "tick" });
@@ -143,6 +188,27 @@ export const work: Readonly<Record<string, Scenario>> = {
       await q.schedules.run({ signal: AbortSignal.any([fired.signal, AbortSignal.timeout(WAIT.timeoutMs)]) });
       assert.equal(fired.signal.reason, "tick");
       assert.equal(await q.schedules.delete(name), true);
+    },
+  },
+  // Last, because a consumer that lives on clears its inbox after 250 ms.
+  "queue-handoff": {
+    async write({ q, name }) {
+      const queue = q.queue(name);
+      const consumer = queue.consumer();
+      // A steady flow to an idle consumer starts direct handoffs. The consumer crashes while it holds such a message.
+      for (let sent = 0; sent < 300; sent++) {
+        const received = consumer.receive(WAIT);
+        await sleep(30);
+        await queue.send(String(sent));
+        const [message] = await received;
+        if ((await q.kv.count({ prefix: `queue/${name}//f/m/` })) > 0) return String(sent);
+        await message?.ack();
+      }
+      assert.fail("no message was handed off");
+    },
+    async resume({ q, name, saved }) {
+      assert.deepEqual(labels(await take(q.queue(name).consumer(), 1)), [saved]);
+      assert.equal((await q.queue(name).length()).ready, 0);
     },
   },
 };
