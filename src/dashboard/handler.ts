@@ -40,7 +40,7 @@ const DASHBOARD: Spec<DashboardOptions> = {
   client: is.objectWith("a client from await start() or await connect()", "store", "kv", "tasks"),
   endpoints: is.objectOr(is.arrayOf(is.nonEmptyText, 1), is.nonEmptyText),
   connection: nested(CONNECT_STORE),
-  readOnly: is.boolean,
+  readOnly: is.exactBoolean,
   allowedHosts: is.arrayOf(
     rule('a host such as "ops.example.com"', (host) => typeof host === "string" && parseHost(host) !== null),
   ),

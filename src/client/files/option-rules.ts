@@ -61,8 +61,8 @@ export const WRITE: Spec<types.FileWriteOptions> = { ...is.CALL, lock, ifRevisio
 export const GC: Spec<types.FileGcOptions> = {
   ...is.CALL,
   graceMs: is.duration,
-  dryRun: is.boolean,
-  inherited: is.boolean,
+  dryRun: is.exactBoolean,
+  inherited: is.exactBoolean,
   [STRICT]: true,
 };
 
@@ -71,7 +71,7 @@ export const PUT: Spec<types.FilePutOptions> = {
   size: is.integer(0, MAX_FILE_BYTES),
   onProgress: is.callback,
 };
-export const RENAME: Spec<types.FileRenameOptions> = { ...WRITE, overwrite: is.boolean };
+export const RENAME: Spec<types.FileRenameOptions> = { ...WRITE, overwrite: is.exactBoolean };
 export const READ: Spec<types.FileReadOptions> = {
   ...is.CALL,
   start: is.integer(0),
@@ -81,7 +81,7 @@ export const WATCH: Spec<types.FileWatchOptions> = { ...is.SIGNAL, prefix: is.te
 export const VERIFY: Spec<types.FileVerifyOptions> = {
   ...is.CALL,
   prefix: is.text,
-  repair: is.boolean,
+  repair: is.exactBoolean,
   onProgress: is.callback,
 };
 export const LIST: Spec<types.FileListOptions> = {

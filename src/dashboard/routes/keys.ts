@@ -71,7 +71,7 @@ export const keyHistory: Query<KeyAt, { rows: KeyVersion[]; next: number | null;
 
 /** Writes only if the key is still at `revision` (0: does not exist). The key keeps its lease. */
 export const putKey: Action<KeyAt & { value: string; escaped?: boolean }, null> = action(
-  { ...KEY_AT, value: required(is.text), escaped: is.boolean },
+  { ...KEY_AT, value: required(is.text), escaped: is.exactBoolean },
   async ({ key: name, revision, value, escaped }, { q, call }) => {
     const key = unescapeBytes(name);
     const current = await q.kv.get(key, call);

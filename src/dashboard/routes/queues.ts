@@ -27,7 +27,7 @@ export const getQueue: Query<{ name: string }, QueueRow> = query({ name: require
 );
 
 export const setQueuePaused: Action<{ name: string; paused: boolean }, null> = action(
-  { name: required(is.text), paused: required(is.boolean) },
+  { name: required(is.text), paused: required(is.exactBoolean) },
   async ({ name, paused }, { q, call }) => {
     await (paused ? q.queue(name).pause(call) : q.queue(name).resume(call));
     return null;

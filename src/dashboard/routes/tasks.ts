@@ -32,7 +32,7 @@ export const listTasks: Query<{ type: string; state?: TaskState; prefix?: string
 );
 
 export const setTaskTypePaused: Action<{ type: string; paused: boolean }, null> = action(
-  { type: required(is.text), paused: required(is.boolean) },
+  { type: required(is.text), paused: required(is.exactBoolean) },
   async ({ type, paused }, { q, call }) => {
     await (paused ? q.tasks.type(type).pause(call) : q.tasks.type(type).resume(call));
     return null;

@@ -24,10 +24,10 @@ const BOOLEANS = new Map<unknown, boolean>([
   ...[0, "0", "false", ""].map((value) => [value, false] as const),
 ]);
 
-export const boolean: Rule = converting(
-  rule("true or false", (value) => typeof value === "boolean"),
-  (value) => BOOLEANS.get(value),
-);
+/** For flags that no release took in another form, and where an empty variable must not turn a protection off. */
+export const exactBoolean: Rule = rule("true or false", (value) => typeof value === "boolean");
+
+export const boolean: Rule = converting(exactBoolean, (value) => BOOLEANS.get(value));
 
 export const callback: Rule = ignoringFalsy(rule("a function", (value) => typeof value === "function"));
 

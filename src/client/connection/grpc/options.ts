@@ -51,12 +51,12 @@ export type GrpcSettings = Required<Omit<GrpcOptions, "tls">> & { readonly tls: 
 /** @throws QuorateError INVALID_ARGUMENT naming the option that cannot be used */
 export function grpcSettings(options: GrpcOptions): GrpcSettings {
   const {
+    tls = null,
     keepaliveTimeMs = 10_000,
     keepaliveTimeoutMs = 5_000,
     maxResponseBytes = 64 << 20,
     maxRequestBytes = 16 << 20,
   } = checkOptions("connect", pick(options, GRPC), GRPC);
-  const tls = options.tls ?? null;
   if (tls !== null && (tls.cert === undefined) !== (tls.key === undefined)) {
     throw storeErrors.invalidArgument("tls has only one of cert and key: set both or neither");
   }

@@ -15,7 +15,7 @@ const HAS_GROUPS = process.platform !== "win32";
  * timeout, the command and its child processes are killed.
  */
 export function commandCheck(command: readonly [string, ...string[]], timing: CheckTiming = {}): HealthCheck {
-  is.arrayOf(is.text, 1)(command, "commandCheck", "command");
+  command = is.listOf(is.textOrNumber, 1)(command, "commandCheck", "command");
   timing = checkOptions("commandCheck", timing, TIMING);
   const [file, ...words] = command;
   return {
