@@ -29,13 +29,18 @@ async function assertPermissions({ url }: Server): Promise<void> {
   await assert.rejects(reader.kv.get("last"), { code: "PERMISSION_DENIED" });
 }
 
-async function resumeAll(t: TestContext, q: api.Quorate, { runs }: Contents, hasLeases: boolean): Promise<void> {
+async function resumeAll(
+  t: TestContext,
+  q: api.Quorate,
+  { runs }: Contents,
+  { hasLeases = true, isBackup = false } = {},
+): Promise<void> {
   await Promise.all(
     runs.map(({ scenario, name, saved }) =>
       t.test(name, async () => {
         const steps = SCENARIOS[scenario];
         assert.ok(steps !== undefined, `the recorded scenario "${scenario}" was removed`);
-        await steps.resume({ api, q, name, saved, hasLeases });
+        await steps.resume({ api, q, name, saved, hasLeases, isBackup });
       }),
     ),
   );
@@ -60,7 +65,7 @@ for (const release of releases()) {
         await assertPermissions(server);
         await using q = await api.connect(server.url, { ...CLIENT, user: ROOT });
         await assertWhole(q, contents);
-        await resumeAll(t, q, contents, true);
+        await resumeAll(t, q, contents);
 
         // The log now has entries of both versions.
         const { revision } = await q.kv.put("last", "again");
@@ -74,7 +79,7 @@ for (const release of releases()) {
       const { directory, contents } = open("embedded");
       await using q = await api.start({ ...CLIENT, dataDir: join(directory, "data") });
       await assertWhole(q, contents);
-      await resumeAll(t, q, contents, true);
+      await resumeAll(t, q, contents);
     });
 
     test("a backup", OPTIONS, async (t) => {
@@ -86,7 +91,7 @@ for (const release of releases()) {
       if (isComplete) await assertPermissions(server);
       await using q = await api.connect(server.url, { ...CLIENT, ...(isComplete && { user: ROOT }) });
       assert.deepEqual(unleased(await readKeys(q, 0)), unleased(contents.keys));
-      await resumeAll(t, q, contents, isComplete);
+      await resumeAll(t, q, contents, { hasLeases: isComplete, isBackup: true });
     });
 
     if (release === FIRST_RELEASE) return;
@@ -101,7 +106,7 @@ for (const release of releases()) {
       await assertPermissions(server);
       await using q = await api.connect(server.url, { ...CLIENT, user: ROOT });
       assert.deepEqual(unleased(await readKeys(q, 0)), unleased(contents.keys));
-      await resumeAll(t, q, contents, true);
+      await resumeAll(t, q, contents);
     });
   });
 }

@@ -35,11 +35,15 @@ type Calls<T> = { [K in keyof T]: Call<T[K]> };
 export function compatibilityChecks(entries: Readonly<Record<string, string>>, oneWay: OneWayTypes): string {
   const lines = [PRELUDE];
   const seen = new Set<string>();
-  for (const [index, [specifier, entry]] of Object.entries(entries).entries()) {
-    for (const exported of exportsOf(entry)) {
+  // Read all entry points before any file is rewritten.
+  const all = Object.entries(entries).map(([specifier, entry]) => ({ specifier, exports: exportsOf(entry) }));
+  for (const [index, { specifier, exports }] of all.entries()) {
+    for (const exported of exports) {
       lines.push(`import type { ${exported.name} as ${exported.name}_${index} } from "${specifier}";`);
-      if (!seen.has(exported.name)) lines.push(...checksOf(exported, specifier, oneWay));
-      seen.add(exported.name);
+      // Each backend has its own `connect`.
+      const declaration = `${exported.file} ${exported.name}`;
+      if (!seen.has(declaration)) lines.push(...checksOf(exported, specifier, oneWay, `${exported.name}$${index}`));
+      seen.add(declaration);
     }
   }
   return lines.join("\n");
@@ -48,34 +52,52 @@ export function compatibilityChecks(entries: Readonly<Record<string, string>>, o
 function exportsOf(entry: string): Exported[] {
   const statements = readFileSync(entry, "utf8").match(/^export .*/gm) ?? [];
   return statements.flatMap((statement) => {
-    const [, names, path] = /^export (?:type )?(?:\*|\{(.*)\}) from "(.*)\.[jt]s";/.exec(statement) ?? [];
-    assert.ok(path !== undefined, `${entry}: expected a re-export, found ${statement}`);
-    const file = join(dirname(entry), `${path}.d.ts`);
-    if (names === undefined) return exportsOf(file);
-    return (names.replaceAll("type ", "").match(/\w+/g) ?? []).map((name) => ({ name, file }));
+    const [, all] = /^export (?:type )?\* from "(.*)\.[jt]s";/.exec(statement) ?? [];
+    if (all !== undefined) return exportsOf(join(dirname(entry), `${all}.d.ts`));
+    const [, list, declared] =
+      /^export (?:(?:type )?\{(.*)\}|(?:declare )?(?:abstract )?\w+ (\w+))/.exec(statement) ?? [];
+    const names = list ?? declared;
+    assert.ok(names !== undefined, `${entry}: expected a declaration or re-export, found ${statement}`);
+    return (names.replaceAll("type ", "").match(/\w+/g) ?? []).map((name) => ({
+      name,
+      file: declaringFile(entry, name),
+    }));
   });
 }
 
-function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTypes): string[] {
+/** Follows imports and re-exports from `file`. */
+function declaringFile(file: string, name: string): string {
   const source = readFileSync(file, "utf8");
-  const declaration = new RegExp(
+  if (declarationOf(name).test(source)) return file;
+  const [, path] = new RegExp(`^(?:import|export) .*\\b${name}\\b.* from "(.*)\\.[jt]s";`, "m").exec(source) ?? [];
+  assert.ok(path !== undefined, `${file} does not declare ${name}`);
+  return declaringFile(join(dirname(file), `${path}.d.ts`), name);
+}
+
+function declarationOf(name: string): RegExp {
+  return new RegExp(
     `^(export (?:declare )?(?:abstract )?(class|interface|type|function|const)) ${name}\\b(?=<((?:[^<>]|<[^<>]*>)*)>|)`,
     "gm",
   );
+}
+
+/** @param local a name for it that is unique among the checks */
+function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTypes, local: string): string[] {
+  const source = readFileSync(file, "utf8");
+  const declaration = declarationOf(name);
   const declared = [...source.matchAll(declaration)];
-  assert.ok(declared.length > 0, `${file} does not declare ${name}`);
   const redirect = `import { ${name} } from "${specifier}";\nexport { ${name} };\n`;
   writeFileSync(file, source.replace(declaration, `$1 Released${name}`) + redirect);
 
   const pairs: string[] = [];
   for (const [, , kind, parameters] of declared) {
-    if (kind !== "interface" && kind !== "type") pairs.push(`typeof ${name}, typeof Released${name}`);
+    if (kind !== "interface" && kind !== "type") pairs.push(`typeof ${local}, typeof Released${local}`);
     if (kind === "function" || kind === "const") continue;
     const samples = parameters
       ?.replace(/<.*?>/g, "")
       .split(",")
       .map((text, index) => (/extends/.test(text) ? "any" : `{ t${index}: 1 }`));
-    const current = samples === undefined ? name : `${name}<${samples.join(", ")}>`;
+    const current = samples === undefined ? local : `${local}<${samples.join(", ")}>`;
     const released = `Released${current}`;
     // Assignability alone misses the removal of an optional member.
     pairs.push(`MemberNames<${released}>, MemberNames<${current}>`);
@@ -83,7 +105,7 @@ function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTyp
     if (kind !== "class" && !oneWay.outputs.test(name)) pairs.push(`${released}, ${current}`);
   }
   return [
-    `import type { ${name}, Released${name} } from ${JSON.stringify(file.replace(/\.d\.ts$/, ".js"))};`,
+    `import type { ${name} as ${local}, Released${name} as Released${local} } from ${JSON.stringify(file.replace(/\.d\.ts$/, ".js"))};`,
     ...pairs.map((pair) => `{ type Check = Assignable<${pair}>; }`),
   ];
 }

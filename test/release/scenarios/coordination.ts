@@ -1,10 +1,16 @@
 import assert from "node:assert/strict";
 import { directory } from "../../../src/client/backends/files/index.ts";
+import type { Quorate } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { temporaryDirectory } from "../releases.ts";
 import { collect, HOUR_MS, type Scenario, WAIT } from "./scenario.ts";
 
 const ALL_BYTES = Uint8Array.from({ length: 256 }, (_, byte) => byte);
+
+async function leasesUnder(q: Quorate, prefix: string): Promise<bigint[]> {
+  const entries = await collect(q.kv.range({ prefix }));
+  return [...new Set(entries.flatMap(({ lease }) => (lease ? [lease] : [])))];
+}
 
 export const coordination: Readonly<Record<string, Scenario>> = {
   values: {
@@ -88,15 +94,18 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       const { fence } = await q.lock(name, { session }).acquire();
       return `${session.id} ${fence}`;
     },
-    async resume({ q, name, saved, hasLeases }) {
-      const [lease = 0n, fence = 0n] = saved.split(" ").map(BigInt);
+    async resume({ q, name, saved, hasLeases, isBackup }) {
+      const [savedLease = 0n, fence = 0n] = saved.split(" ").map(BigInt);
+      const [lease = 0n] = isBackup ? await leasesUnder(q, `lock/${name}//`) : [savedLease];
       const locks = [q.lock(name), q.lock(`${name}-b`), q.readWriteLock(name).write, q.semaphore(name, { permits: 1 })];
       if (hasLeases) {
         for (const lock of locks) assert.equal(await lock.tryAcquire(), null);
         assert.equal((await q.election(name).leader())?.value, "old");
         assert.equal((await q.rankedElection(`${name}-ranked`).leader())?.value, "old");
         await assert.rejects(q.group(name).join("member"), { code: "TAKEN" });
-        assert.equal((await q.store.keepLeaseAlive(lease)).ttlSeconds, HOUR_MS / 1_000);
+        const { ttlSeconds } = await q.store.keepLeaseAlive(lease);
+        // A backup has the remaining TTL.
+        assert.ok(isBackup ? ttlSeconds > 3_000 : ttlSeconds === HOUR_MS / 1_000, `the TTL is ${ttlSeconds}`);
         await q.store.revokeLease(lease);
       }
       for (const lock of locks) assert.ok((await lock.acquire(WAIT)).fence > fence, "fencing tokens keep growing");
@@ -113,9 +122,8 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       semaphore.acquire({ permits: 2 }).catch(() => undefined);
       const isQueued = async (): Promise<void> => assert.equal((await semaphore.standing()).length, 2);
       await eventually("the waiter is queued", isQueued, { withinMs: WAIT.timeoutMs });
-      return `${holder.id} ${waiter.id}`;
     },
-    async resume({ q, name, saved }) {
+    async resume({ q, name }) {
       const semaphore = q.semaphore(name, { permits: 3 });
       assert.partialDeepStrictEqual(await semaphore.standing(), [
         { label: "holder", permits: 2 },
@@ -123,7 +131,7 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       ]);
       await assert.rejects(q.semaphore(name, { permits: 4 }).tryAcquire(), { code: "MISMATCH" });
       assert.equal(await semaphore.tryAcquire(), null);
-      for (const lease of saved.split(" ")) await q.store.revokeLease(BigInt(lease));
+      for (const lease of await leasesUnder(q, `semaphore/${name}//`)) await q.store.revokeLease(lease);
       await semaphore.acquire({ permits: 3, ...WAIT });
     },
   },
@@ -146,9 +154,8 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       await services.register({ service: name, id: "a", address: "127.0.0.1", port: 80, tags: ["v1"] });
       await q.services.maintenance(name, "a", "new disks");
     },
-    async resume({ q, name, hasLeases }) {
-      if (!hasLeases)
-        await q.services.register({ service: name, id: "a", address: "127.0.0.1", port: 80, tags: ["v1"] });
+    async resume({ q, name, isBackup }) {
+      if (isBackup) await q.services.register({ service: name, id: "a", address: "127.0.0.1", port: 80, tags: ["v1"] });
       const [found] = await q.services.instances(name, { states: "all" });
       assert.deepEqual(
         [found?.port, found?.tags, found?.state, found?.reason],

@@ -13,6 +13,8 @@ export interface Context {
 export interface ResumeContext extends Context {
   /** False after restoring a backup that holds neither leases nor the keys attached to them. */
   readonly hasLeases: boolean;
+  /** True after restoring a backup, which gives leases new IDs and skips service registrations. */
+  readonly isBackup: boolean;
   /** What `write` returned. */
   readonly saved: string;
 }
