@@ -9,7 +9,8 @@ import type { Quorate } from "../../../src/index.ts";
 import type * as Testing from "../../../src/simulator/testkit/index.ts";
 import { CURRENT, checkOut, importEntryPoint, missingHistory, releases } from "../releases.ts";
 import type { Api } from "../scenarios/scenario.ts";
-import { PROBES, type Probe } from "./probes.ts";
+import type { Probe } from "./calls.ts";
+import { PROBES } from "./probes.ts";
 import type { Edge } from "./values.ts";
 
 interface Version {

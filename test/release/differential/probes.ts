@@ -1,153 +1,26 @@
 /** Public calls with one variable argument. Each returns what a program can observe of that argument's effect. */
-import type * as Library from "../../../src/index.ts";
-import type { Api } from "../scenarios/scenario.ts";
-import { collect } from "../scenarios/scenario.ts";
 import {
-  count,
-  falsy,
-  flag,
-  input,
-  type Kind,
-  list,
-  milliseconds,
-  noOptions,
-  remark,
-  result,
-  sharedOptions,
-  text,
-} from "./values.ts";
-
-export interface Context {
-  readonly api: Api;
-  /** The only client of an empty cluster. */
-  readonly q: Library.Quorate;
-}
-
-/** A call with a revision as its argument needs a new cluster. One that waits for WebCrypto needs real time. */
-export type Probe = readonly [
-  kind: Kind,
-  call: (context: Context, value: never) => unknown,
-  needs?: "new cluster" | "real time",
-];
-
-const SECRET = "0123456789abcdef";
-const WAIT = { timeoutMs: 20_000 };
-const INSTANCE = { service: "s", id: "a", address: "a.test", port: 80 };
-const NODES = [{ id: "a" }, { id: "b" }, { id: "c" }];
-const FAST = { baseMs: 1 };
-const short = milliseconds(2_000, 2_400);
-const few = count(2, 3);
-const noop = async (): Promise<void> => undefined;
-const fail = (): Promise<never> => Promise.reject(new Error("failed"));
-const codeOf = (error: Library.QuorateError): string => error.code;
-
-function sleep({ q }: Context, ms: number): Promise<void> {
-  return new Promise((resolve) => q.store.clock.after(ms, resolve));
-}
-
-/** When the promise settles, compared with a `short` time. */
-async function timed(c: Context, promise: Promise<unknown>): Promise<string> {
-  const start = c.q.store.clock.now();
-  const settled = promise.then(
-    () => "resolved",
-    (error: Library.QuorateError) => (error.code === "INVALID_ARGUMENT" ? Promise.reject(error) : error.code),
-  );
-  const how = await Promise.race([settled, sleep(c, 7_000).then(() => "pending")]);
-  return `${how} ${c.q.store.clock.now() - start < 900 ? "at once" : "later"}`;
-}
-
-async function keysOf({ q }: Context, options: never): Promise<string[]> {
-  await Promise.all(["a", "b", "c", "d"].map((key) => q.kv.put(key, key)));
-  return (await collect(q.kv.range({ prefix: "" }, options))).map(({ key, value }) => `${key}=${value}`);
-}
-
-async function task(
-  { q }: Context,
-  handler: Library.TaskHandler<unknown, unknown, unknown>,
-  { define = {}, submit = {}, work = {}, value = null as unknown } = {},
-): Promise<unknown> {
-  const type = q.tasks.define("t", handler, define);
-  type.start(work);
-  return await (await type.submit(value, submit)).result(WAIT);
-}
-
-/** How often `run` calls a function that always fails, up to 10 times. */
-async function attemptsOf(run: (failing: () => Promise<void>) => Promise<unknown>): Promise<number> {
-  let attempts = 0;
-  await run(() => (++attempts < 10 ? fail() : noop())).catch((error: unknown) => {
-    if (attempts === 0) throw error;
-  });
-  return attempts;
-}
-
-async function saga(
-  c: Context,
-  step: object,
-  { define = {}, start = {}, value = null as unknown } = {},
-): Promise<unknown> {
-  const plan = c.api.saga().step("a", { run: noop, ...step });
-  return await (await c.q.sagas.define("s", plan, define).start(value, start)).result(WAIT);
-}
-
-async function message({ q }: Context, send: object, consumer: object = {}): Promise<Library.Delivery<string>> {
-  await q.queue("q").send("v", send);
-  const [first] = await q.queue("q").consumer(consumer).receive(WAIT);
-  return first as Library.Delivery<string>;
-}
-
-/** The attempt that a processor completes, after its handler has failed once. */
-async function processed(c: Context, options: object, queueOptions: object = {}): Promise<number> {
-  const queue = c.q.queue("q", queueOptions);
-  const { promise, resolve } = Promise.withResolvers<number>();
-  queue.process(async ({ attempt }) => (attempt === 1 ? fail() : resolve(attempt)), options);
-  await queue.send("v");
-  return await Promise.race([promise, sleep(c, 7_000).then(() => 0)]);
-}
-
-async function published({ q }: Context, { topic = {}, publish = {}, group = {} } = {}): Promise<unknown> {
-  await q.topic("t", topic).publish("v", publish);
-  const [first] = await q.topic("t", topic).group("g", group).consumer().receive(WAIT);
-  return [first?.value, first?.key, first?.headers];
-}
-
-async function scheduled({ q }: Context, options: object): Promise<unknown> {
-  await q.schedules.put("s", { task: "t", ...options } as never);
-  return (await q.schedules.list()).map(({ next: _, ...schedule }) => schedule);
-}
-
-async function registered({ q }: Context, options: object, filter: object = {}): Promise<unknown> {
-  await q.services.register({ ...INSTANCE, ...options });
-  const found = await q.services.instances("s", filter);
-  return found.map(({ id, port, weight, zone, tags, metadata }) => ({ id, port, weight, zone, tags, metadata }));
-}
-
-/** Calls an HTTP participant in this process, whose handler is `work`. */
-async function overHttp({ api }: Context, body: unknown, work: (body: unknown) => unknown): Promise<unknown> {
-  const participant: Library.Participant<null> = {
-    name: "p",
-    begin: async () => ({ handle: null, prepare: fail, commitAlone: fail, rollback: noop }),
-    commit: fail,
-    abort: noop,
-    status: async () => "unknown",
-    inDoubt: async () => [],
-  };
-  const handler = api.participantHandler(participant, {
-    secret: SECRET,
-    work: (_handle, call) => work(call.body),
-  });
-  const fetch = (url: string, init: RequestInit): Promise<Response> => handler(new Request(url, init));
-  const { handle } = await api.httpParticipant("p", "http://p.test", { secret: SECRET, fetch }).begin("t", {});
-  return await handle.call("/", body);
-}
-
-function spread(placement: Library.Placement): unknown {
-  return [..."abcdefgh"].map((key) => placement.locate(key)?.id);
-}
-
-async function whileHeld(c: Context, options: never): Promise<string> {
-  await c.q.lock("l", { session: await c.q.session() }).acquire();
-  return await timed(c, c.q.lock("l").acquire(options));
-}
+  attemptsOf,
+  codeOf,
+  FAST,
+  fail,
+  few,
+  keysOf,
+  NODES,
+  noop,
+  overHttp,
+  type Probe,
+  registered,
+  saga,
+  short,
+  sleep,
+  spread,
+  timed,
+  WAIT,
+  whileHeld,
+} from "./calls.ts";
+import { count, falsy, flag, input, list, noOptions, remark, result, sharedOptions, text } from "./values.ts";
+import { WORK } from "./work-probes.ts";
 
 const KV: readonly Probe[] = [
   [few, (c, limit) => keysOf(c, { limit } as never)],
@@ -262,139 +135,6 @@ const COORDINATION: readonly Probe[] = [
   ],
 ];
 
-const WORK: readonly Probe[] = [
-  [short, (c, delayMs) => timed(c, message(c, { delayMs }))],
-  [few, async (c, priority) => (await message(c, { priority })).value],
-  [text, async (c, id) => (await message(c, { id })).id],
-  [text, async (c, key) => (await message(c, { key })).key],
-  [text, async (c, affinity) => (await message(c, { affinity })).value],
-  [text, async (c, value) => (await message(c, { headers: { value } })).headers],
-  [falsy, async (c, headers) => ({ ...(await message(c, { headers })).headers })],
-  [noOptions, async (c, options) => (await message(c, options)).value],
-  [sharedOptions, async (c, options) => (await message(c, options, options)).value],
-  [
-    short,
-    async (c, visibilityMs) => (await message(c, {}, { visibilityMs }), timed(c, c.q.queue("q").consumer().receive())),
-  ],
-  [short, async (c, pollMs) => (await message(c, {}, { pollMs })).value],
-  [few, async (c, prefetch) => (await message(c, {}, { prefetch })).value],
-  [
-    short,
-    async (c, delayMs) => (await (await message(c, {})).retry({ delayMs }), (await c.q.queue("q").length()).delayed),
-  ],
-  [remark, async (c, reason) => (await (await message(c, {})).reject(reason), (await c.q.queue("q").length()).dead)],
-  [list(["a", "b"]), async ({ q }, values) => (await q.queue("q").sendAll(values)).length],
-  [
-    few,
-    async (c, maxLength) => {
-      const queue = c.q.queue("q", { maxLength });
-      for (const value of "ab") await queue.send(value);
-      return await timed(c, queue.send("c"));
-    },
-  ],
-  [
-    short,
-    async ({ q }, dedupeMs) => (
-      await q.queue("q", { dedupeMs }).send("v", { id: "a" }),
-      (await q.queue("q", { dedupeMs }).send("v", { id: "a" })).duplicate
-    ),
-  ],
-  [few, (c, attempts) => processed(c, { retry: FAST }, { attempts })],
-  [few, (c, concurrency) => processed(c, { retry: FAST, concurrency })],
-  [few, (c, attempts) => processed(c, { retry: { attempts } }, { attempts })],
-  [short, (c, mostMs) => processed(c, { retry: { mostMs } })],
-  [short, (c, baseMs) => processed(c, { retry: { baseMs } })],
-  [few, (c, factor) => processed(c, { retry: { ...FAST, factor } })],
-  [sharedOptions, (c, options) => processed(c, options, options)],
-  [
-    input,
-    async ({ api, q }, value) => {
-      const queue = q.queue("q", { codec: api.json() });
-      await queue.send(value);
-      return (await queue.consumer().receive())[0]?.value;
-    },
-  ],
-  [few, (c, partitions) => published(c, { topic: { partitions } })],
-  [milliseconds(60_000, 90_000), (c, retainMs) => published(c, { topic: { retainMs } })],
-  [count(1_000, 9_000), (c, retainBytes) => published(c, { topic: { retainBytes } })],
-  [flag, (c, retainUndone) => published(c, { topic: { retainUndone } })],
-  [text, (c, key) => published(c, { publish: { key } })],
-  [noOptions, (c, options) => published(c, { topic: options, publish: options, group: options })],
-  [count(1, 9), (c, time) => published(c, { group: { from: { time } } })],
-  [list(["a", "b"]), async ({ q }, values) => (await q.topic("t").publishAll(values)).length],
-  [input, (c, value) => task(c, (received) => [received], { value })],
-  [result, (c, value) => task(c, () => value)],
-  [result, (c, value) => task(c, (_, { progress }) => progress(value))],
-  [
-    result,
-    (c, value) =>
-      task(c, (_, { attempt, state, checkpoint }) => (attempt > 1 ? [state] : checkpoint(value).then(fail)), {
-        define: { retry: FAST },
-      }),
-  ],
-  [result, (c, value) => task(c, () => Promise.reject(value), { define: { attempts: 1 } }).catch(codeOf)],
-  [few, (c, attempts) => attemptsOf((failing) => task(c, failing, { define: { attempts, retry: FAST } }))],
-  [
-    short,
-    (c, runMs) =>
-      timed(
-        c,
-        task(c, () => sleep(c, 4_000), { define: { runMs, attempts: 1 } }),
-      ),
-  ],
-  [
-    short,
-    (c, heartbeatMs) =>
-      timed(
-        c,
-        task(c, () => sleep(c, 4_000), { define: { heartbeatMs, attempts: 1 } }),
-      ),
-  ],
-  [
-    short,
-    (c, startMs) =>
-      timed(
-        c,
-        task(c, () => sleep(c, 4_000), { define: { startMs, attempts: 1 } }),
-      ),
-  ],
-  [short, (c, keepMs) => task(c, () => 1, { define: { keepMs } })],
-  [few, (c, maxLength) => task(c, () => 1, { define: { maxLength } })],
-  [few, (c, concurrency) => task(c, () => 1, { define: { perKey: { concurrency } }, submit: { key: "k" } })],
-  [
-    short,
-    (c, windowMs) => task(c, () => 1, { define: { perKey: { rate: { limit: 1, windowMs } } }, submit: { key: "k" } }),
-  ],
-  [falsy, (c, perKey) => task(c, () => 1, { define: { perKey } })],
-  [few, (c, capacity) => task(c, () => 1, { work: { capacity } })],
-  [
-    short,
-    (c, delayMs) =>
-      timed(
-        c,
-        task(c, () => 1, { submit: { delayMs } }),
-      ),
-  ],
-  [short, (c, queueMs) => task(c, () => 1, { submit: { queueMs } })],
-  [text, (c, affinity) => task(c, () => 1, { submit: { affinity } })],
-  [text, (c, id) => task(c, (_, context) => context.id === String(id), { submit: { id } })],
-  [list([{ type: "other", id: "none" }]), (c, after) => task(c, () => 1, { submit: { after, join: "settled" } })],
-  [noOptions, (c, options) => task(c, () => 1, { define: options, submit: options, work: options })],
-  [sharedOptions, (c, options) => task(c, () => 1, { define: options, submit: options, work: options })],
-  [
-    few,
-    async ({ q }, limit) => {
-      const type = q.tasks.type("t");
-      for (const id of "abcd") await type.submit(null, { id });
-      return (await collect(type.list({ limit }))).length;
-    },
-  ],
-  [input, (c, value) => scheduled(c, { everyMs: 1_000, input: value })],
-  [text, (c, value) => scheduled(c, { everyMs: 1_000, owner: value, payload: value, zone: value, tasks: value })],
-  [result, (c, value) => scheduled(c, { cron: "0 9 * * *", tz: "UTC", extra: value })],
-  [short, (c, everyMs) => scheduled(c, { everyMs })],
-];
-
 const TRANSACTIONS: readonly Probe[] = [
   [input, (c, value) => saga(c, { run: (received: unknown) => [received] }, { value })],
   [result, (c, value) => saga(c, { run: () => value })],
@@ -499,7 +239,7 @@ const DISCOVERY: readonly Probe[] = [
     ({ api }, zone) => {
       const balancer = api.balancer({ zone });
       balancer.update([...NODES, { id: "z", zone }], 0);
-      return NODES.map(() => balancer.pick({ now: 0 })?.instance.id).sort();
+      return new Set(NODES.map(() => balancer.pick({ now: 0 })?.instance.id));
     },
   ],
   [few, ({ api }, factor) => api.locateBounded(api.ring(NODES), "k", () => 1, { factor })?.id],
@@ -510,7 +250,7 @@ const DISCOVERY: readonly Probe[] = [
       const balancer = api.balancer({ outliers: { failures: 1 } });
       balancer.update(NODES, 0);
       balancer.pick({ now: 0 })?.ended({ now: 1, ok });
-      return NODES.map(() => balancer.pick({ now: 2 })?.instance.id).sort();
+      return new Set(NODES.map(() => balancer.pick({ now: 2 })?.instance.id));
     },
   ],
 ];

@@ -6,6 +6,7 @@ import { intendedOption } from "../../../shared/arguments/near-miss.ts";
 import { stringifyResult } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { nextTime } from "./calendar.ts";
 
 const CALL = "schedules.put";
 
@@ -56,10 +57,13 @@ function isExtra(given: object, key: string, value: unknown): boolean {
   return meant !== "missed" && !(meant === "timeZone" && has("cron") && isLocalZone(value));
 }
 
-/** Whether the value names a time zone other than the default, UTC. */
+/** Whether the value names a time zone whose winter or summer time differs from the default, UTC. */
 function isLocalZone(value: unknown): boolean {
+  const cron = "0 0 * * *";
   try {
-    return new Intl.DateTimeFormat("en", { timeZone: String(value) }).resolvedOptions().timeZone !== "UTC";
+    return [Date.UTC(2025, 0), Date.UTC(2025, 6)].some(
+      (at) => nextTime({ cron, timeZone: String(value) }, at) !== nextTime({ cron }, at),
+    );
   } catch {
     return false;
   }
