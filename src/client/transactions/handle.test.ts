@@ -79,3 +79,26 @@ it("an early call of a missing method rejects and warns, but is no unhandled rej
   await assert.rejects(async () => await awaited, { code: "INVALID_ARGUMENT", message: /promise is not a method/ });
   assert.match((await warned)[0].message, /promise is not a method of the handle of seats.*handleMethods/);
 });
+
+for (const participant of [postgres("pg", "postgres://127.0.0.1/unused"), mariadb("my", "mysql://127.0.0.1/unused")]) {
+  it(`${participant.name}: a callback passed to query gets the error, and the statement is not run`, async () => {
+    const { handle, begin } = pending(participant);
+    await begin({ query: () => assert.fail("the statement was run") });
+    const expected = { code: "INVALID_ARGUMENT", message: /query takes no callback/ };
+    for (const argumentsWith of [
+      (callback: unknown) => ["select 1", callback],
+      (callback: unknown) => ["select 1", [], callback],
+      (callback: unknown) => [{ text: "select 1", callback }],
+    ]) {
+      const discarded = new Promise((_, reject) => void handle["query"]?.(...argumentsWith(reject)));
+      await assert.rejects(discarded, expected);
+      await assert.rejects(async () => await handle["query"]?.(...argumentsWith(() => undefined)), expected);
+    }
+  });
+}
+
+it("a custom participant's query can take a function", async () => {
+  const { handle, begin } = pending({ ...CUSTOM, handleMethods: ["query"] });
+  await begin({ query: (select: () => number) => select() });
+  assert.equal(await handle["query"]?.(() => 7), 7);
+});

@@ -11,6 +11,10 @@ import type { Branch, Participant } from "./participant.ts";
 import type { WorkCalls } from "./work-calls.ts";
 
 type Method = (...given: unknown[]) => Promise<unknown>;
+type Callback = (error: unknown) => unknown;
+
+/** The `handleMethods` of the SQL participants. Their drivers' `query` also takes a callback; a handle's does not. */
+export const SQL_METHODS: readonly string[] = Object.freeze(["query"]);
 
 /** Not a plain object: Drizzle takes an empty one for its configuration, and opens a pool outside the transaction. */
 class TransactionHandle {
@@ -32,8 +36,10 @@ export function handleOf(participant: Participant<object>, branch: Promise<Branc
   );
 
   const call = (name: string, given: unknown[]): Promise<unknown> => {
+    const onError = declared === SQL_METHODS ? callbackOf(given) : undefined;
     const result: Promise<unknown> = calls.run(async () => {
       const { handle } = await branch;
+      if (onError !== undefined) throw callbackRefused(participant.name);
       const found: unknown = Reflect.get(handle, name);
       if (typeof found === "function") return await Reflect.apply(found, handle, given);
       const problem = `${name} is not a method of the handle of ${participant.name}`;
@@ -42,6 +48,8 @@ export function handleOf(participant: Participant<object>, branch: Promise<Branc
       warnOnce(`${problem}: list the methods in the participant's handleMethods`, "QUORATE_UNKNOWN_METHOD");
       throw invalidArgument(`${problem}: see that participant's documentation`);
     });
+    // A caller that passes a callback usually discards the promise, and would wait for the callback forever.
+    if (onError !== undefined) result.catch(onError);
     return result;
   };
   const methodOf = (name: string): Method => {
@@ -64,4 +72,16 @@ export function handleOf(participant: Participant<object>, branch: Promise<Branc
       typeof key === "symbol" || key in own || isMethod(key) === false ? Reflect.get(own, key) : methodOf(key),
     has: (own, key) => key in own || (typeof key === "string" && isMethod(key) === true),
   });
+}
+
+/** `pg` also takes the callback as a field of the first argument. */
+function callbackOf(given: readonly unknown[]): Callback | undefined {
+  const { callback }: { readonly callback?: unknown } = Object(given[0]);
+  return [...given, callback].find((one): one is Callback => typeof one === "function");
+}
+
+function callbackRefused(participant: string): Error {
+  const problem = `${participant}: query takes no callback, so the statement was not run: await its result instead`;
+  warnOnce(problem, "QUORATE_QUERY_CALLBACK");
+  return invalidArgument(problem);
 }

@@ -14,6 +14,7 @@ import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer.ts";
 import { type Limit, Limits } from "../../../connection/remote/limit.ts";
 import type { CallOptions } from "../../../connection/store.ts";
+import { SQL_METHODS } from "../../handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
 import type { Branch, BranchStatus, Participant, TransactionName, TransactionRecords } from "../../participant.ts";
@@ -160,7 +161,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   }
 
   get handleMethods(): readonly string[] {
-    return ["query"];
+    return SQL_METHODS;
   }
 
   async begin(

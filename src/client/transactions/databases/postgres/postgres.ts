@@ -11,6 +11,7 @@ import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer.ts";
 import { type Limit, Limits } from "../../../connection/remote/limit.ts";
 import type { CallOptions } from "../../../connection/store.ts";
+import { SQL_METHODS } from "../../handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
 import type { Branch, BranchStatus, Participant, TransactionName, TransactionRecords } from "../../participant.ts";
@@ -165,7 +166,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
   }
 
   get handleMethods(): readonly string[] {
-    return ["query"];
+    return SQL_METHODS;
   }
 
   async begin(
