@@ -156,6 +156,9 @@ for (const name of ["etcd", "quorate"]) {
       const issuing = pki.custom("issuing", pki.ca, [CA]);
       const sub = (...extensions: string[]): Issued => pki.custom("sub", issuing, extensions);
       const shallow = sub(`${CA},pathlen:0`);
+      const upper = sub(CA);
+      const lower = pki.custom("lower", upper, [CA]);
+      const unordered = pki.custom("leaf", lower, [HOST, ANY]);
       const pinned = pki.custom("pinned", pki.ca, [HOST]);
       const member = pki.custom("member", issuing, [HOST, ANY]);
       const [caFile, certFile] = [pki.path(), pki.path()];
@@ -175,6 +178,10 @@ for (const name of ["etcd", "quorate"]) {
         "for servers only": [leaf([issuing], "extendedKeyUsage=serverAuth"), false],
         "any usage": [leaf([issuing], ANY), true],
         "CA with any usage": [leaf([sub(CA, ANY)]), true],
+        "any usage, chain out of order": [
+          { ...unordered, cert: unordered.cert + upper.cert + issuing.cert + lower.cert },
+          true,
+        ],
         "any usage, self-signed": [leaf([], ANY), false],
         "any usage, other CA": [leaf([pki.ca], ANY), false],
         "any usage, other CA with the same name": [leaf([pki.custom("issuing", null, [CA])], ANY), false],
@@ -189,6 +196,12 @@ for (const name of ["etcd", "quorate"]) {
         const options = { cert, key, rejectUnauthorized: false };
         assert.equal(await responds(`${url}/version`, options), expected, what);
         assert.equal(await acceptsPeer(peer, options), expected, `peer: ${what}`);
+      }
+      for (const bits of [512, 1_024]) {
+        const { cert, key } = pki.custom("leaf", issuing, [HOST, ANY], undefined, bits);
+        // A 512-bit key is too short for the signatures of TLS 1.3.
+        const lax = { rejectUnauthorized: false, ciphers: "DEFAULT:@SECLEVEL=0", maxVersion: "TLSv1.2" } as const;
+        assert.equal(await responds(`${url}/version`, { cert, key, ...lax }), bits > 512, `any usage, RSA ${bits}`);
       }
 
       const identity = { cert: pinned.cert, key: pinned.key };

@@ -32,10 +32,18 @@ export class Pki {
   }
 
   /** Issues with openssl, which takes any extension and expiry. The certificate file has no intermediates. */
-  custom(commonName: string, issuer: Issued | null, extensions: readonly string[], expiresAt?: number): Issued {
+  custom(
+    commonName: string,
+    issuer: Issued | null,
+    extensions: readonly string[],
+    expiresAt?: number,
+    rsaBits?: number,
+  ): Issued {
     const [keyFile, certFile, request, index, config] = Array.from({ length: 5 }, () => this.path()) as Five;
     const openssl = (...args: string[]): unknown => execFileSync("openssl", args, { stdio: "pipe" });
-    const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+    const { privateKey } = rsaBits
+      ? generateKeyPairSync("rsa", { modulusLength: rsaBits })
+      : generateKeyPairSync("ec", { namedCurve: "P-256" });
     writeFileSync(keyFile, privateKey.export({ type: "pkcs8", format: "pem" }));
     writeFileSync(index, "");
     const settings = [`database=${index}`, `new_certs_dir=${this.folder}`, "rand_serial=yes", "default_md=sha256"];

@@ -20,6 +20,8 @@ const NAME_CONSTRAINTS = "551d1e";
 const MAY_BE_CRITICAL: ReadonlySet<string> = new Set([KEY_USAGE, BASIC_CONSTRAINTS, "551d11", "551d20", "551d25"]);
 /** RSA with MD5 or SHA-1, and ECDSA with SHA-1. */
 const WEAK_SIGNATURES: ReadonlySet<string> = new Set(["2a864886f70d010104", "2a864886f70d010105", "2a8648ce3d0401"]);
+/** Go's minimum. */
+const MIN_RSA_BITS = 1_024;
 const EXTENSIONS_TAG = 0xa3;
 
 /**
@@ -72,6 +74,7 @@ export function hasPathFor(
     const usages: readonly string[] = certificate.keyUsage ?? [ANY_USAGE];
     return (
       (usages.includes(usage) || usages.includes(ANY_USAGE)) &&
+      (certificate.publicKey.asymmetricKeyDetails?.modulusLength ?? MIN_RSA_BITS) >= MIN_RSA_BITS &&
       (isAnchor || !WEAK_SIGNATURES.has(algorithm)) &&
       !extensions.has(NAME_CONSTRAINTS) &&
       [...extensions].every(([id, { isCritical }]) => !isCritical || MAY_BE_CRITICAL.has(id)) &&

@@ -114,8 +114,7 @@ export class Encryption implements Disposable {
     if (requestCert) {
       onHandshake(server, (socket) => {
         socket.prependOnceListener("secure", () => presentedBy(socket));
-        // Prepended last, because it needs the chain that `presentedBy` takes.
-        this.#credentials.trust.acceptAnyUsage(socket, "client");
+        this.#credentials.trust.acceptAnyUsage(socket, "client", presentedBy);
       });
     }
     // Log alerts written for etcd match this text.

@@ -11,6 +11,8 @@ import { CLIENT_AUTH, hasPathFor, SERVER_AUTH } from "./certificate-path.ts";
 
 const PEM_BLOCK = /-----BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-----([^-]*)/g;
 
+type Presented = (socket: TLSSocket) => readonly X509Certificate[];
+
 export class Trust {
   /** For `createSecureContext` and `tls.connect`. A server also needs `applyTo`. */
   readonly options: Pick<SecureContextOptions, "allowPartialTrustChain"> & { ca?: string[] };
@@ -57,28 +59,39 @@ export class Trust {
     if (this.options.allowPartialTrustChain) shared?.context?.setAllowPartialTrustChain?.();
   }
 
-  /** Call it before the socket's handshake ends. Node still checks the host name. */
-  acceptAnyUsage(socket: TLSSocket, remote: "client" | "server"): void {
+  /**
+   * Call it before the socket's handshake ends. Node still checks the host name.
+   * @param presented returns the remote side's certificates, leaf first
+   */
+  acceptAnyUsage(socket: TLSSocket, remote: "client" | "server", presented: Presented = linkedChain): void {
     socket.prependOnceListener("secure", () => {
       const { _handle: handle } = socket as { _handle?: { verifyError?(): { code?: string } | null } };
       if (handle?.verifyError?.()?.code !== "INVALID_PURPOSE") return;
       // OpenSSL reports only its last error, which may hide an unknown issuer. So the whole path is verified again.
-      if (this.#allows(socket, remote === "client" ? CLIENT_AUTH : SERVER_AUTH)) handle.verifyError = () => null;
+      if (this.#allows(socket, remote === "client" ? CLIENT_AUTH : SERVER_AUTH, presented))
+        handle.verifyError = () => null;
     });
   }
 
-  #allows(socket: TLSSocket, usage: string): boolean {
+  #allows(socket: TLSSocket, usage: string, presented: Presented): boolean {
     try {
-      const chain = new Set<DetailedPeerCertificate>();
-      // A self-signed certificate is its own issuer.
-      for (let one = socket.getPeerCertificate(true); one?.raw && !chain.has(one); one = one.issuerCertificate) {
-        chain.add(one);
-      }
-      const presented = Array.from(chain, ({ raw }) => new X509Certificate(raw));
-      return hasPathFor(usage, presented, this.anchors);
+      return hasPathFor(usage, presented(socket), this.anchors);
     } catch {
       // OpenSSL's rejection stands for a certificate that cannot be parsed.
       return false;
     }
   }
+}
+
+/**
+ * Has only one issuer for each certificate, and can miss those that were sent out of order. A client has nothing better:
+ * `getPeerX509Certificate` would remove the leaf before Node checks its host name.
+ */
+function linkedChain(socket: TLSSocket): X509Certificate[] {
+  const chain = new Set<DetailedPeerCertificate>();
+  // A self-signed certificate is its own issuer.
+  for (let one = socket.getPeerCertificate(true); one?.raw && !chain.has(one); one = one.issuerCertificate) {
+    chain.add(one);
+  }
+  return Array.from(chain, ({ raw }) => new X509Certificate(raw));
 }
