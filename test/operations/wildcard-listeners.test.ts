@@ -55,6 +55,13 @@ if (process.argv[2] !== "isolated") {
     const { status, stdout, stderr } = isolated(process.execPath, import.meta.filename, "isolated");
     assert.equal(status, 0, stdout + stderr);
   });
+
+  const IPV6_ONLY = ["sh", "-c", 'echo 1 > /proc/sys/net/ipv6/bindv6only && exec "$@"', "-"];
+  const cannotSet = skip || (isolated(...IPV6_ONLY, "true").status !== 0 && "needs a writable /proc/sys");
+  test("they still accept IPv4 where IPv6 sockets default to IPv6 only", { skip: cannotSet }, () => {
+    const { status, stdout, stderr } = isolated(...IPV6_ONLY, process.execPath, import.meta.filename, "isolated");
+    assert.equal(status, 0, stdout + stderr);
+  });
 } else {
   test("a member, the dashboard and the DNS server", async (t) => {
     const auditLog = join(temporaryDirectory(t), "audit.log");

@@ -67,7 +67,7 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
   const { host = "127.0.0.1", port = 0, ...zoneOptions } = checkOptions("serveDns", options, OPTIONS);
   const configured = zoneOf(zoneOptions);
   const { tcp, udp } = await bind(host, port);
-  const bound = udp.address();
+  const bound = (udp[0] as UdpSocket).address();
   const isReachable = bound.address !== "0.0.0.0" && bound.address !== "::" && isUsableAddress(bound.address);
   const zone = isReachable ? { ...configured, serverAddress: bound.address } : configured;
   const over = new AbortController();
@@ -89,12 +89,12 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
   const connections = new Set<Socket>();
   tcp.off("connection", turnAway);
   tcp.on("connection", (socket) => serveConnection(socket, connections, (bytes) => answer(bytes, "tcp")));
-  serveDatagrams(udp, (bytes) => answer(bytes, "udp"));
+  for (const socket of udp) serveDatagrams(socket, (bytes) => answer(bytes, "udp"));
 
   async function close(): Promise<void> {
     over.abort();
     for (const connection of connections) connection.destroy();
-    await Promise.all([following, tcp[Symbol.asyncDispose](), udp[Symbol.asyncDispose]()]);
+    await Promise.all([following, tcp[Symbol.asyncDispose](), ...udp.map((socket) => socket[Symbol.asyncDispose]())]);
   }
 
   let closing: Promise<void> | null = null;
@@ -103,24 +103,28 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
 }
 
 /** Binds TCP and UDP to the same port, or neither. */
-async function bind(host: string, port: number): Promise<{ readonly tcp: Server; readonly udp: UdpSocket }> {
+async function bind(host: string, port: number): Promise<{ readonly tcp: Server; readonly udp: UdpSocket[] }> {
   let ipv4Only = false;
   for (let attempt = 1; ; attempt++) {
     const tcp = createServer(turnAway);
-    let udp: UdpSocket | undefined;
+    const udp: UdpSocket[] = [];
     tcp.maxConnections = MOST_CONNECTIONS;
     try {
       await bindTcp(tcp, { host, port, ipv4Only });
       const bound = tcp.address() as AddressInfo;
       const udpHost = host === "0.0.0.0" || host === "::" ? bound.address : host;
-      udp = createSocket(udpHost.includes(":") ? "udp6" : "udp4");
-      const listening = once(udp, "listening");
-      udp.bind(bound.port, udpHost);
-      await listening;
+      // Node cannot make a UDP socket dual-stack where the system's default is IPv6 only (`net.ipv6.bindv6only`).
+      for (const address of udpHost === "::" ? ["0.0.0.0", "::"] : [udpHost]) {
+        const socket = createSocket({ type: address.includes(":") ? "udp6" : "udp4", ipv6Only: address === "::" });
+        udp.push(socket);
+        const listening = once(socket, "listening");
+        socket.bind(bound.port, address);
+        await listening;
+      }
       return { tcp, udp };
     } catch (error) {
       tcp.close();
-      udp?.close();
+      for (const socket of udp) socket.close();
       if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
       // Another server may have the UDP port on an IPv6 address only.
       if (port !== 0 && host === "0.0.0.0" && !ipv4Only) ipv4Only = true;
