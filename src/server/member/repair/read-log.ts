@@ -94,6 +94,8 @@ export class LogReader {
         return this.#truncate(index);
       case RecordType.snapshot:
         if (kind === ResetKind.drop) this.#endFragment();
+        // The snapshot covers the hole. The acceptor rewrites the entries after the snapshot, and acknowledges them.
+        else if (this.#firstHole <= index) this.#truncate(0);
         return this.#candidates.addCommitted(record);
       case RecordType.state:
         this.#state = isIntact ? this.#keep(record.data) : null;
