@@ -5,8 +5,10 @@ import { engines } from "../../src/server/consensus/engines.ts";
 import { rebuild } from "../../src/server/member/repair/rebuild.ts";
 import { salvage } from "../../src/server/member/repair/salvage.ts";
 import { writeMember } from "../../src/server/member/repair/write-member.ts";
-import { linearize } from "../../src/server/member/service-context.ts";
+import { execute, linearize } from "../../src/server/member/service-context.ts";
 import { decodeSlot, encodeSlot } from "../../src/server/persistence/tail.ts";
+import { AlarmType } from "../../src/server/state-machine/alarms.ts";
+import { ownCommand } from "../../src/server/state-machine/command.ts";
 import { diskFault } from "../../src/simulator/virtual/disk-fault.ts";
 import { MachineRoom } from "../../src/simulator/virtual/testing/machine-room.ts";
 import { cluster, FORCE, KEYS, Member, urlsOf } from "./simulated-cluster.ts";
@@ -119,7 +121,36 @@ for (const engine of ["raft", "paxos", "zab"]) {
     assert.equal((await repair(sim, [old, first, second])).isComplete, true);
     assert.deepEqual(old.keys, [...KEYS, keyOf(0), keyOf(1)]);
   });
+
+  test(`${engine}: an uncommitted removal does not lower the number of logs that a repair needs`, async () => {
+    const { sim, ...all } = await cluster({ engine, strictReconfigCheck: false });
+    const old = Object.values(all).find(({ replica }) => replica.status().engine.role === "leader");
+    const [first, second] = Object.values(all).filter((member) => member !== old);
+    const removal = { type: "remove", id: second.replica.memberId };
+    for (const { machine } of [first, second]) machine.kill();
+    old.machine.process.enter(() => void old.replica.changeMembership(removal).catch(() => undefined));
+    await sim.timeline.run(100);
+    old.machine.kill();
+    await sim.until(Promise.all([first.boot(), second.boot()]));
+    await first.put("late");
+    await stop(sim, [first, second]);
+
+    const { isComplete, unread, keyspace } = await repair(sim, [old]);
+    assert.ok(keyspace.members.wasRemoved(removal.id));
+    assert.deepEqual([isComplete, unread.length, old.keys], [false, 2, KEYS]);
+  });
 }
+
+test("a cluster that shrank to one member is repaired from that member's directory alone", async () => {
+  const { sim, a, b, c } = await cluster({ strictReconfigCheck: false });
+  for (const { replica } of [c, b]) {
+    await sim.timeline.run(8_000);
+    await a.run(() => a.replica.changeMembership({ type: "remove", id: replica.memberId }));
+  }
+  await stop(sim, [a, b, c]);
+  assert.equal((await repair(sim, [a])).isComplete, true);
+  assert.deepEqual(a.keys, KEYS);
+});
 
 test("recovery sets aside the damaged segment and all later ones, byte for byte", async () => {
   const { sim, a, members } = await written();
@@ -176,6 +207,16 @@ for (const skipMissing of [false, true]) {
     assert.deepEqual([a.keys, a.replica.keyspace.revision], [kept, 5_000]);
   });
 }
+
+test("a CORRUPT alarm does not prevent a repair with a loss, and stays active", async () => {
+  const { sim, a, b, c } = await cluster({});
+  const alarm = { memberId: b.replica.memberId, alarm: AlarmType.corrupt };
+  await a.run(() => execute(a.replica, ownCommand({ type: "alarm", action: "activate", ...alarm })));
+  await stop(sim, [a, b, c]);
+  assert.equal((await repair(sim, [a])).isComplete, false);
+  const { revision, alarms } = a.replica.keyspace;
+  assert.deepEqual([a.keys, revision, alarms.list()], [KEYS, 5_000, [alarm]]);
+});
 
 test("without a majority of complete logs, later writes are reported as unknown", async () => {
   const { sim, a, b, c, members } = await written();

@@ -44,10 +44,14 @@ export function rebuild(salvaged: Salvaged, { skipMissing }: { readonly skipMiss
   let applied = base.index;
   let intactRevision = keyspace.revision;
   let laterEntries = 0;
+  /** The members before the last membership change, unless it is known to be committed. */
+  let formerMembers: readonly Member[] = [];
   for (const [at, entry] of entries.entries()) {
     if (!entry.isIntact) continue;
     if (entry.index > firstMissing) laterEntries++;
     if (entry.index > firstMissing && !skipMissing) continue;
+    if (entry.rank === Number.POSITIVE_INFINITY) formerMembers = [];
+    else if (entry.kind === EntryKind.membership) formerMembers = keyspace.members.list();
     applyEntry(keyspace, entry);
     applied = entry.index;
     if (entry.index < firstMissing) intactRevision = keyspace.revision;
@@ -56,7 +60,8 @@ export function rebuild(salvaged: Salvaged, { skipMissing }: { readonly skipMiss
       unconfirmed.push(entry.index);
   }
   const last = entries.at(-1) ?? base;
-  const unread = unreadVoters(salvaged);
+  const unreadNow = unreadVoters(salvaged, keyspace.members.list());
+  const unread = unreadNow.length > 0 ? unreadNow : unreadVoters(salvaged, formerMembers);
   const isComplete = applied > 0 && missing.length + unconfirmed.length + unread.length === 0;
   const next = { index: last.index + 1, epoch: last.epoch + 1 };
   return { keyspace, next, applied, missing, intactRevision, laterEntries, unconfirmed, unread, isComplete };
@@ -107,8 +112,8 @@ function applyEntry(keyspace: Keyspace, { kind, data }: Candidate): void {
 }
 
 /** A write could be acknowledged without any complete log if the other voters are a commit quorum. */
-function unreadVoters({ keyspace, complete, engine }: Salvaged): Member[] {
-  const voters = keyspace.members.list().filter(({ isLearner }) => !isLearner);
+function unreadVoters({ complete, engine }: Salvaged, members: readonly Member[]): Member[] {
+  const voters = members.filter(({ isLearner }) => !isLearner);
   const others = voters.filter(({ id }) => !complete.has(id));
   const commitQuorum = Math.min(engine.phase2Quorum ?? majority(voters.length), voters.length);
   return others.length >= commitQuorum ? others : [];

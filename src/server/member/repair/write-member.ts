@@ -35,11 +35,14 @@ export async function writeMember(
   const known = keyspace.members.get(id) ?? { id, name: "", clientUrls: [], peerUrls: [DEFAULT_PEER_URL] };
   const member = { ...known, isLearner: false };
   const identity = isComplete ? old : { ...old, clusterId: random.uint64() || 1n };
+  const alarms = keyspace.alarms.list();
   if (!isComplete) {
+    // A CORRUPT alarm rejects the next command. The seed restores the alarms.
+    for (const alarm of alarms) keyspace.apply(ownCommand({ type: "alarm", action: "deactivate", ...alarm }));
     const result = keyspace.apply(ownCommand({ type: "bumpRevision", revision: safeRevision(keyspace.revision) }));
     if (result.type === "error") throw result.error;
   }
-  const state = soleMemberState(keyspace.members, member, random);
+  const state = { ...soleMemberState(keyspace.members, member, random), alarms };
   const seed = { engine: engine.kind, keyspace, position: next, state, secret: randomBytes(32).toString("base64url") };
   await seedStorage(environment, directory, { identity }, async () => seed);
   return { identity, member };
