@@ -257,3 +257,16 @@ test("users, passwords and roles are restored, and only root can export them or 
     );
   }
 });
+
+test("a cluster that has 16-digit revisions, and its backups, keep growing", async (t) => {
+  const [old, fresh] = [await clusterFor(t), await clusterFor(t)];
+  await succeed(fresh, "backup", file);
+  await succeed(old, "restore", file, "--revision", String(Date.now() * 1_000));
+  const first = await nextToken(old);
+  await succeed(old, "restore", file, "--merge");
+  const second = await nextToken(old);
+  assert.ok(second > first + 1_000n, `${second} after ${first}`);
+  await succeed(old, "backup", file);
+  await succeed(fresh, "restore", file);
+  assert.ok((await nextToken(fresh)) > second);
+});

@@ -57,6 +57,16 @@ async function smallKeys(): Promise<unknown> {
   return { filled: [...filled], kept: await q.kv.count({ prefix: "" }) };
 }
 
+/** Opens a directory that was written with a larger quota. */
+async function overQuota(): Promise<unknown> {
+  const q = await open({ quotaBackendBytes: 2 ** 31 });
+  for (let round = 0; round < 18; round++) await write(q, `fill/${round}`);
+  await q.close();
+  await using again = await open();
+  const kept = await again.kv.count({ prefix: "fill/" });
+  return { kept, put: await outcome(again.kv.put("a", "1")), delete: await outcome(again.kv.delete({ prefix: "" })) };
+}
+
 /** Nothing but the pending calls keeps this process alive. */
 async function dies(shared: boolean): Promise<unknown> {
   const q = await open({ shared, quotaBackendBytes: 2 ** 32 });
@@ -119,6 +129,7 @@ async function fullDisk(): Promise<unknown> {
 
 const scenarios: Record<string, () => Promise<unknown>> = {
   fits,
+  "over-quota": overQuota,
   "small-keys": smallKeys,
   dies: () => dies(false),
   "dies-shared": () => dies(true),

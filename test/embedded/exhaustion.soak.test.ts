@@ -9,3 +9,7 @@ test("a quota's worth of small keys can be deleted", async () => {
 
 test("every pending call settles when a shared directory's member runs out of heap", () =>
   assertCallsSettle("dies-shared"));
+
+test("a directory above the fitted quota opens, and allows reads and deletes", async () => {
+  assert.deepEqual((await run(SMALL_HEAP, "over-quota")).result, { kept: 360, put: "NO_SPACE", delete: "resolved" });
+});

@@ -11,6 +11,8 @@ import {
   HashKVResponseSchema,
   MoveLeaderRequestSchema,
   MoveLeaderResponseSchema,
+  SnapshotRequestSchema,
+  SnapshotResponseSchema,
   StatusRequestSchema,
   StatusResponseSchema,
 } from "../../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";
@@ -176,5 +178,17 @@ test("gRPC health follows the leader", async () => {
     const unknown = await client.failure("/grpc.health.v1.Health/Check", HealthCheckRequestSchema, { service: "x" });
     assert.equal(unknown.code, 5);
     watch.cancel();
+  });
+});
+
+test("a member that has lost data and has no leader sends no snapshot", async (t) => {
+  await withServer(async ({ client, replica }) => {
+    replica.become({ leader: 0n });
+    const status = replica.status();
+    t.mock.method(replica, "status", () => ({ ...status, engine: { ...status.engine, untrusted: true } }));
+    const download = client.open("/etcdserverpb.Maintenance/Snapshot", SnapshotRequestSchema, SnapshotResponseSchema);
+    download.send({});
+    download.call.end();
+    await assert.rejects(download.next(), /has lost data.*quorate repair/);
   });
 });

@@ -28,6 +28,7 @@ const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 const unused = new Proxy({}, { get: () => () => Promise.reject(new Error("not in this test")) });
 
 export interface TestClusterOptions {
+  readonly maxStateBytes?: number;
   /** Default: Raft. */
   readonly engine?: EngineKind;
   readonly snapshotEntries?: number;
@@ -140,6 +141,7 @@ export class TestCluster {
       catchUpBytes: this.#options.catchUpBytes ?? 64 << 20,
       snapshotChunkBytes: 256 << 10,
       snapshotResendMs: 2_000,
+      maxStateBytes: this.#options.maxStateBytes ?? Number.POSITIVE_INFINITY,
       housekeeping: {
         historyBudgetBytes: this.#options.historyBudgetBytes ?? 0,
         autoCompaction: { mode: "off" },
