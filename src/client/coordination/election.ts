@@ -123,7 +123,8 @@ export class Election {
 
   /**
    * Runs `lead` whenever this candidate is elected, and campaigns again after losing leadership. Resolves when the
-   * signal aborts, the client closes, or `lead` returns without being interrupted.
+   * signal aborts, the client closes, or `lead` returns without being interrupted. Rejects with `CLOSED` if an embedded
+   * member fails.
    */
   keepLeading(lead: LeaderWork<Leadership>, value?: string, options?: Pick<CallOptions, "signal">): Promise<void> {
     return keepLeading(this.#source.store, (call) => this.campaign(value, call), lead, options);
