@@ -60,7 +60,7 @@ async function smallKeys(): Promise<unknown> {
 /** Opens a directory that was written with a larger quota. */
 async function overQuota(): Promise<unknown> {
   const q = await open({ quotaBackendBytes: 2 ** 31 });
-  for (let round = 0; round < 18; round++) await write(q, `fill/${round}`);
+  for (let round = 0; round < 11; round++) await write(q, `fill/${round}`);
   await q.close();
   await using again = await open();
   const kept = await again.kv.count({ prefix: "fill/" });

@@ -11,5 +11,5 @@ test("every pending call settles when a shared directory's member runs out of he
   assertCallsSettle("dies-shared"));
 
 test("a directory above the fitted quota opens, and allows reads and deletes", async () => {
-  assert.deepEqual((await run(SMALL_HEAP, "over-quota")).result, { kept: 360, put: "NO_SPACE", delete: "resolved" });
+  assert.deepEqual((await run(SMALL_HEAP, "over-quota")).result, { kept: 220, put: "NO_SPACE", delete: "resolved" });
 });

@@ -14,9 +14,9 @@ export const DEFAULT_HISTORY_BUDGET_BYTES: number = 256 * MIB;
 const MEMORY_PER_BYTE = 3;
 /** What a busy member needs without any data. */
 const BASE_BYTES = 192 * MIB;
-/** The same, in the heap. */
-const BASE_HEAP_BYTES = 16 * MIB;
-/** Stored bytes per byte of heap. The rest is for object overhead, writes in flight, snapshots and garbage. */
+/** The same in the heap (18 MiB measured), plus the writes that are applied before a compaction takes effect. */
+const BASE_HEAP_BYTES = 32 * MIB;
+/** Stored bytes per byte of heap. Snapshots retain more, and V8 can give up when over 80% stays in use. */
 const HEAP_SHARE = 2 / 3;
 const MIN_CAPACITY_BYTES = 5 * MIB;
 const HISTORY_SHARE = 1 / 5;

@@ -53,7 +53,7 @@ test("the warning suggests settings that fit", () => {
 test("default limits shrink to the heap and the container, and given ones stay", () => {
   const defaults = { quotaBackendBytes: 2048 * MIB, historyBudgetBytes: 256 * MIB };
   assert.deepEqual(fitDataLimits({}, { total: NONE, heap: 4096 * MIB }), defaults);
-  const inHeap = fitDataLimits({ quotaBackendBytes: 0 }, { total: NONE, heap: 256 * MIB });
+  const inHeap = fitDataLimits({ quotaBackendBytes: 0 }, { total: NONE, heap: 272 * MIB });
   assert.deepEqual(inHeap, { quotaBackendBytes: 128 * MIB, historyBudgetBytes: 32 * MIB });
   assert.equal(memoryWarning(fitDataLimits({}, { total: 512 * MIB, heap: 4096 * MIB }), 512 * MIB), null);
   assert.ok(fitDataLimits({}, { total: 64 * MIB, heap: 8 * MIB }).quotaBackendBytes >= 4 * MIB);
