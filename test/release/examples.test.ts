@@ -10,18 +10,22 @@ import { Server } from "./server.ts";
 
 for (const release of releases()) {
   test(`the examples of ${release}`, { skip: missingHistory(release), timeout: 900_000 }, async (t) => {
-    const project = checkOut(release, ["examples", "docs", "README.md"]);
+    const project = checkOut(release, ["examples", "docs", "README.md", "test/examples"]);
     // Node resolves "quorate" through the enclosing package.json, whose sources are today's.
     for (const name of ["src", "bin"]) symlinkSync(join(CURRENT, name), join(project, name));
     const manifest = { name: "quorate", type: "module", exports: entryPoints(CURRENT) };
     writeFileSync(join(project, "package.json"), JSON.stringify(manifest));
 
     const expected = new Map<string, string>();
-    for (const page of globSync(["docs/{guide,recipes}/*.md", "README.md"], { cwd: project }).sort()) {
+    for (const page of globSync(["docs/**/*.md", "README.md"], { cwd: project }).sort()) {
       for (const { file, output } of programsOn(page, readFileSync(join(project, page), "utf8"))) {
         if (output !== null) expected.set(file, output.text);
       }
     }
+    // Programs that no page shows in full have their output in a file.
+    const outputs = join(project, "test/examples/output");
+    for (const name of globSync("**/*.txt", { cwd: outputs }).sort())
+      expected.set(`examples/${name.replace(/\.txt$/, ".ts")}`, readFileSync(join(outputs, name), "utf8"));
     for (const file of globSync("examples/*.ts", { cwd: project })) assert.ok(expected.has(file), file);
 
     await using server = await Server.create();
