@@ -57,11 +57,14 @@ function isExtra(given: object, key: string, value: unknown): boolean {
   return meant !== "missed" && !(meant === "timeZone" && has("cron") && isLocalZone(value));
 }
 
+/** 1 January and 1 July 2025, UTC. */
+const WINTER_AND_SUMMER_MS = [1_735_689_600_000, 1_751_328_000_000];
+
 /** Whether the value names a time zone whose winter or summer time differs from the default, UTC. */
 function isLocalZone(value: unknown): boolean {
   const cron = "0 0 * * *";
   try {
-    return [Date.UTC(2025, 0), Date.UTC(2025, 6)].some(
+    return WINTER_AND_SUMMER_MS.some(
       (at) => nextTime({ cron, timeZone: String(value) }, at) !== nextTime({ cron }, at),
     );
   } catch {
