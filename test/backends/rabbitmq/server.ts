@@ -36,6 +36,8 @@ export class RabbitServer implements AsyncDisposable {
     writeFileSync(join(epmd.folder, ".erlang.cookie"), randomUUID(), { mode: 0o600 });
     const names = Array.from({ length: size }, (_, index) => `node${index}@localhost`);
     const peers = names.map((name, index) => `cluster_formation.classic_config.nodes.${index + 1} = ${name}`);
+    // By default, a node whose peers need more than 30 s to boot forms a cluster of its own.
+    peers.push("cluster_formation.discovery_retry_limit = 240");
     const nodes: RabbitServer[] = [];
     for (const name of names) {
       const variables = [
