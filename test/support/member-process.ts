@@ -7,6 +7,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
 import { MemberClient } from "./member-client.ts";
+import { serverEnvironment } from "./server-process.ts";
 import { type MemberSettings, serveCommand, type TargetName } from "./target.ts";
 
 const LOG_LINES_KEPT = 400;
@@ -69,7 +70,7 @@ export class MemberProcess {
     const child = spawn(file, args, {
       detached: true,
       stdio: ["ignore", "pipe", "pipe"],
-      env: { ...environment(), ...this.#env },
+      env: { ...serverEnvironment(), ...this.#env },
     });
     this.#child = child;
     const group = child.pid;
@@ -140,11 +141,6 @@ export class MemberProcess {
     this.#log.push(...text.trimEnd().split("\n"));
     if (this.#log.length > LOG_LINES_KEPT) this.#log = this.#log.slice(-LOG_LINES_KEPT);
   }
-}
-
-/** Ours, without the variables that both servers would take for settings. */
-function environment(): NodeJS.ProcessEnv {
-  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(QUORATE|ETCD)_/.test(name)));
 }
 
 function signalGroup(group: number, signal: NodeJS.Signals): void {

@@ -47,7 +47,7 @@ export class ServerProcess {
     this.#settings = settings;
     this.folder = mkdtempSync(join(tmpdir(), `quorate-${settings.name.toLowerCase()}-`));
     // A starting MariaDB deletes all temporary tables in TMPDIR, including those of other servers.
-    this.#env = { ...process.env, TMPDIR: this.folder, ...settings.env };
+    this.#env = { ...serverEnvironment(), TMPDIR: this.folder, ...settings.env };
     const ids = this.#ids();
     if (ids !== null) chownSync(this.folder, ids.uid, ids.gid);
   }
@@ -153,4 +153,9 @@ function childrenOf(parent: number): number[] {
         return false;
       }
     });
+}
+
+/** This process's environment without QUORATE_* and ETCD_*, which a server would take for its own settings. */
+export function serverEnvironment(): NodeJS.ProcessEnv {
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(QUORATE|ETCD)_/.test(name)));
 }
