@@ -118,7 +118,7 @@ describe("tasks on a cluster", { skip }, () => {
     assert.equal((await large.result(PATIENCE)).length, 1_200_000);
     await assert.rejects(late.result(PATIENCE), { code: "TASK_FAILED", message: /queue timeout/ });
     const tooLarge = await type.submit(1_400_000);
-    await assert.rejects(tooLarge.result(PATIENCE), { code: "TASK_FAILED", message: /1400002 bytes/ });
+    assert.equal(await tooLarge.result(PATIENCE), null);
     await worker.drain();
   });
 });

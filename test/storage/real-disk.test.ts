@@ -39,6 +39,7 @@ async function open(directory: string, segmentBytes = 64 * 1024): Promise<Opened
     identity: testIdentity,
     repairable: false,
     segmentBytes,
+    segmentReuse: { batchBytes: 8 * 1024, busyMs: 30_000 },
     events: {
       durable: (_group, write) => {
         told = write;

@@ -89,9 +89,12 @@ function rowsOfPage(): Map<string, Row> {
   );
 }
 
+/** No longer thrown, but released programs may still compare with them. */
+const RETIRED = ["SAGA_OUTPUT"];
+
 test("KnownErrorCode lists exactly the codes of the sources", () => {
   const listed = readFileSync(new URL("src/error-codes.ts", root), "utf8").match(/(?<=^ {2}\| ")\w+/gm);
-  assert.deepEqual(new Set(listed), new Set(allFound().map(({ code }) => code)));
+  assert.deepEqual(new Set(listed), new Set([...allFound().map(({ code }) => code), ...RETIRED]));
 });
 
 describe("the page of errors", () => {
@@ -104,7 +107,7 @@ describe("the page of errors", () => {
   });
 
   test("has no code that is not in the sources", () => {
-    const codes = new Set(found.map(({ code }) => code));
+    const codes = new Set([...found.map(({ code }) => code), ...RETIRED]);
     assert.deepEqual(
       [...rows.keys()].filter((code) => !codes.has(code)),
       [],
