@@ -129,9 +129,11 @@ export const coordination: Readonly<Record<string, Scenario>> = {
         { label: "holder", permits: 2 },
         { label: "waiter", permits: 2 },
       ]);
+      // Read first: a failed attempt removes its key in the background, and all scenarios share that key's session.
+      const leases = await leasesUnder(q, `semaphore/${name}//`);
       await assert.rejects(q.semaphore(name, { permits: 4 }).tryAcquire(), { code: "MISMATCH" });
       assert.equal(await semaphore.tryAcquire(), null);
-      for (const lease of await leasesUnder(q, `semaphore/${name}//`)) await q.store.revokeLease(lease);
+      for (const lease of leases) await q.store.revokeLease(lease);
       await semaphore.acquire({ permits: 3, ...WAIT });
     },
   },
