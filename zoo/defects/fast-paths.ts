@@ -24,6 +24,21 @@ export const fastPaths: readonly Defect[] = [
     ],
   },
   {
+    name: "segment-reuse-throws",
+    room: "storage",
+    what: "Reusing a segment throws. The log reports a storage failure, and the member restarts as if its disk had failed.",
+    source: "Yuan et al., Simple testing can prevent most critical failures (OSDI 2014)",
+    engine: "any",
+    habitat: "any life",
+    patches: [
+      {
+        file: "src/server/persistence/recycled-segments.ts",
+        text: "    const next = this.#files.shift();",
+        replacement: '    const next = this.#files.shift();\n    if (next !== undefined) throw new Error("reuse");',
+      },
+    ],
+  },
+  {
     name: "reused-segment-named-first",
     room: "storage",
     what: "A reused segment gets its new name before its new header: after a crash, the old header looks like corruption.",

@@ -228,7 +228,11 @@ export class WorldMember {
   }
 }
 
-/** A TypeError and its like are never an answer to what the world does. */
+/**
+ * Every expected failure starts with an error that has a code: the disk's, the network's or Quorate's own. The log wraps
+ * any exception in STORAGE_FAILED, so only the first cause tells a bug from a disk fault.
+ */
 function isProgrammingError(error: Error): boolean {
-  return error instanceof TypeError || error instanceof RangeError || error instanceof ReferenceError;
+  if (error instanceof TypeError || error instanceof RangeError || error instanceof ReferenceError) return true;
+  return error.cause instanceof Error ? isProgrammingError(error.cause) : !("code" in error);
 }
