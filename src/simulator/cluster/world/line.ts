@@ -87,7 +87,10 @@ export class LineCall {
         this.#handle = member.front.call(path, request, {
           message: (bytes) => this.#back(() => this.#take(bytes)),
           answer: (bytes) => this.#back(() => this.#answered(bytes)),
-          end: (error) => this.#back(() => this.#end(error === null ? { type: "ok" } : { type: "error", error })),
+          end: (error) => {
+            if (error?.code === "INTERNAL") member.reportInternalError(`${path}: ${error.message}`);
+            this.#back(() => this.#end(error === null ? { type: "ok" } : { type: "error", error }));
+          },
         });
         if (this.#handle === null) refused();
       });

@@ -187,6 +187,11 @@ export class WorldMember {
     });
   }
 
+  /** A call failed on an exception, which the member turned into a response. No fault justifies that. */
+  reportInternalError(what: string): void {
+    this.#events.violated(this, "no internal error", `${this.name} failed ${what}`);
+  }
+
   pause(): void {
     this.#process?.pause();
   }
