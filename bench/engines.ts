@@ -18,9 +18,9 @@ import { refuse, wholeNumber } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
 import { h2load, type Measured, nameOf, type Rung } from "./h2load.ts";
 import { killLeaderOf } from "./kill-leader.ts";
+import { measureRung, medianRun } from "./kv-level.ts";
 import { median } from "./median.ts";
 import { writePayload } from "./payloads.ts";
-import { measureRung, medianRun } from "./rung.ts";
 import { figure, table } from "./table.ts";
 
 const YARDSTICK = "raft";

@@ -1,6 +1,6 @@
 import type { ClusterUnderTest } from "../test/support/cluster.ts";
 import { eventually } from "../test/support/eventually.ts";
-import { OpenWriter } from "./open-writer.ts";
+import { OpenWriter } from "./open-loop-writer.ts";
 
 /** Writes before the kill and after the first acknowledgement, so that the gap has both its edges. */
 const STEADY_MS = 500;

@@ -19,7 +19,7 @@ import { describeEnvironment } from "./environment.ts";
 import { timed } from "./recipes/measures.ts";
 import type { Sample } from "./sample.ts";
 import { figure, table } from "./table.ts";
-import { coordinated, type Place, placesOf, ROWS, type Servers, WAYS, type Way } from "./transactions/ways.ts";
+import { coordinated, type Place, placesOf, ROWS, type Servers, WAYS, type Way } from "./transactions/methods.ts";
 
 /** Of each pool: each under way has one, and a few are left. */
 const CONNECTIONS = ROWS + 8;

@@ -10,8 +10,8 @@
 import { parseArgs } from "node:util";
 import { connect } from "../src/client/api/connect.ts";
 import { byteStringOf } from "../src/client/kv/codec.ts";
+import { Stamps } from "../src/client/kv/ordered-ids.ts";
 import { putOp } from "../src/client/kv/requests.ts";
-import { Stamps } from "../src/client/kv/stamps.ts";
 import { encodeStored } from "../src/client/work/queue/envelope.ts";
 import * as library from "../src/index.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";

@@ -5,7 +5,7 @@ import { PassThrough } from "node:stream";
 import { spec } from "node:test/reporters";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { runSideBySide } from "./tests/lanes.mjs";
+import { runSideBySide } from "./tests/parallel.mjs";
 import { findStages, select } from "./tests/stages.mjs";
 import { SUITES, selectSuite } from "./tests/suites.mjs";
 

@@ -58,12 +58,11 @@ export { Election, type ElectionOptions, type Leader, Leadership } from "./clien
 export { Guard } from "./client/coordination/guard.ts";
 export { HighRateCounter } from "./client/coordination/high-rate-counter.ts";
 export { Hold } from "./client/coordination/hold.ts";
+export type * from "./client/coordination/interfaces.ts";
 export { Latch } from "./client/coordination/latch.ts";
-export type { Contender } from "./client/coordination/line.ts";
 export { Group, type GroupOptions, type Member, Membership } from "./client/coordination/membership.ts";
 export { MultiHold, MultiLock, type MultiLockOptions } from "./client/coordination/multi-lock.ts";
 export { Lock, Mutex, type MutexOptions, type Standing } from "./client/coordination/mutex.ts";
-export type * from "./client/coordination/neutral.ts";
 export {
   type Candidacy,
   RankedElection,
@@ -88,6 +87,7 @@ export {
 } from "./client/coordination/semaphore.ts";
 export { ShardedCounter, type ShardedCounterOptions } from "./client/coordination/sharded-counter.ts";
 export { SnowflakeIds } from "./client/coordination/snowflake-ids.ts";
+export type { Contender } from "./client/coordination/wait-queue.ts";
 export {
   type Attempt,
   Caller,
@@ -156,9 +156,9 @@ export type { Placement, PlacementKey, PlacementNode } from "./client/placement/
 export { rendezvous } from "./client/placement/rendezvous.ts";
 export { replicas } from "./client/placement/replicas.ts";
 export { type RingOptions, ring } from "./client/placement/ring.ts";
+export type { Mark, Settled } from "./client/session/exactly-once-writer.ts";
 export type { RegistrySession, RegistrySessions } from "./client/session/session.ts";
 export { Session, type SessionOptions, type SessionSource } from "./client/session/session.ts";
-export type { Mark, Settled } from "./client/session/settled-writes.ts";
 export type {
   ResolveOptions,
   TransactionState,
@@ -227,8 +227,8 @@ export {
   Transactions,
   type TransactionsOptions,
 } from "./client/transactions/transactions.ts";
+export type * from "./client/work/interfaces.ts";
 export type { MessageOperation } from "./client/work/message-operations.ts";
-export type * from "./client/work/neutral.ts";
 export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/work/queue/consumer.ts";
 export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";
 export { Delivery } from "./client/work/queue/delivery.ts";

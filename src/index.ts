@@ -99,4 +99,4 @@ export type { InitialMember } from "./server/member/bootstrap.ts";
 export type { MemberOptions } from "./server/member/member-options.ts";
 export type { EmbeddedMemberOptions } from "./server/member/thread/options.ts";
 export type { StartStoreOptions } from "./server/member/thread/start-store.ts";
-export type { AutoCompaction } from "./server/replica/housekeeping.ts";
+export type { AutoCompaction } from "./server/replica/compactor.ts";

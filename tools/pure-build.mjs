@@ -3,7 +3,7 @@
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
-import { isTestCode, MODULES } from "./house.mjs";
+import { isTestCode, MODULES } from "./layers.mjs";
 
 /**
  * @param {string} root folder that holds src/

@@ -4,7 +4,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "typescript";
-import { EXCEPTIONS, isPure, isThroughPorts, PORTS } from "./house.mjs";
+import { EXCEPTIONS, isPure, isThroughPorts, PORTS } from "./layers.mjs";
 
 /** Globals that know the time, chance, the machine, or run something later. */
 const FORBIDDEN = new Set(
@@ -131,7 +131,7 @@ export function impurities(file, text) {
   };
   visit(source);
   for (const name of excepted) {
-    if (!used.has(name)) problems.push(`${file}: no longer uses ${name}; remove the exception from tools/house.mjs`);
+    if (!used.has(name)) problems.push(`${file}: no longer uses ${name}; remove the exception from tools/layers.mjs`);
   }
   return problems;
 }

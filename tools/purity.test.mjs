@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isPure } from "./house.mjs";
+import { isPure } from "./layers.mjs";
 import { bypasses, impurities } from "./purity.mjs";
 
 const OFFENCES = {

@@ -18,7 +18,7 @@ const BACKEND_ENTRIES = libraryEntries.filter((entry) => entry.startsWith("clien
 
 /** Modules that the same use cases need share a chunk, so each use case loads few files and no other's code. */
 const USE_CASES = {
-  cli: ["cli/program", "cli/terminal", "cli/verbs/kv", "shared/wire/methods"],
+  cli: ["cli/program", "cli/terminal", "cli/commands/kv", "shared/wire/methods"],
   client: ["index"],
   core: ["core"],
   // `serve` loads this before it replaces its process, and then again.

@@ -3,6 +3,7 @@ import { globSync, readFileSync } from "node:fs";
 import { join, relative, resolve, sep } from "node:path";
 
 const MINUTE_MS = 60_000;
+const BUSY_STAGES = ["simulation", "mutation"];
 /** What is asked of every engine's clusters; the stages' plain names are the default engine's. */
 const ENGINE_STAGES = ["conformance", "interop", "behaviour", "chaos"];
 /** What is told apart by engine needs fewer rounds of the same faults; QUORATE_TEST_ENGINE by hand has all of them. */
@@ -31,14 +32,11 @@ export function findStages(root, engines, env) {
       .map((file) => join(root, file))
       .sort();
   const busy = (name, files, minutes) => ({ name, files, busy: true, timeout: minutes * MINUTE_MS, env: {} });
-  const found = [
-    busy("unit", filesOf("src"), 15),
-    busy("scripts", filesOf("scripts"), 5),
-    busy("zoo", filesOf("zoo"), 15),
-  ];
+  const found = [busy("unit", filesOf("src"), 15), busy("scripts", filesOf("scripts"), 5)];
   const byFolder = Map.groupBy(filesOf("test"), (file) => relative(root, file).split(sep)[1]);
   for (const [name, files] of byFolder) {
-    const stage = name === "fuzz" ? busy(name, files, 60) : { ...busy(name, files, 15), busy: name === "simulation" };
+    const stage =
+      name === "fuzz" ? busy(name, files, 60) : { ...busy(name, files, 15), busy: BUSY_STAGES.includes(name) };
     found.push(stage);
     if (!ENGINE_STAGES.includes(name) || env.QUORATE_TEST_ENGINE !== undefined) continue;
     for (const engine of engines.slice(1)) {

@@ -15,7 +15,7 @@ export const RULES = [
   ["soak", "test/simulation/source-seeds.test.ts"],
   ["soak", "src/server/consensus/**/swarm.test.ts"],
   ["soak", "src/client/transactions/protocol/exhaustive.test.ts"],
-  ["soak", "zoo/sample.test.ts"],
+  ["soak", "test/mutation/sample.test.ts"],
   ["soak", "{chaos,conformance,interop}-*"],
 
   // Cheap, self-contained parts of the stages below.
@@ -37,7 +37,7 @@ export const RULES = [
 
   // Too slow for the quick suite.
   ["integration", "{behaviour,behaviour-*,chaos,simulation}"],
-  ["integration", "test/e2e/cli-{dev,hold,repair,serve,services,task-management,transactions,verbs,work}.test.ts"],
+  ["integration", "test/e2e/cli-{dev,hold,repair,serve,services,task-management,transactions,commands,work}.test.ts"],
   ["integration", "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/shared,sagas/processes}.test.ts"],
   ["integration", "test/dashboard/commands.test.ts"],
   ["integration", "src/server/persistence/rot.test.ts"],

@@ -21,7 +21,7 @@ function list(...args) {
 }
 
 test("each combination of file, engine, target and seed is in exactly one suite", () => {
-  const expected = globSync("{src,scripts,test,zoo}/**/*.test.*", { cwd: root }).flatMap((path) => {
+  const expected = globSync("{src,scripts,test}/**/*.test.*", { cwd: root }).flatMap((path) => {
     const variants = ["default"];
     if (/^test.(behaviour|chaos|conformance|interop)\b/.test(path)) variants.push(...engineNames.slice(1));
     if (/^test.behaviour\b/.test(path)) variants.push("embedded", "etcd", "etcd-current");
@@ -39,10 +39,7 @@ test("each combination of file, engine, target and seed is in exactly one suite"
 test("a new file that no rule matches is in the quick suite", (t) => {
   const checkout = mkdtempSync(join(tmpdir(), "quorate-suites-"));
   t.after(() => rmSync(checkout, { recursive: true }));
-  const paths = ["src", "scripts", "test", "zoo"].flatMap((top) => [
-    join(top, "a.test.ts"),
-    join(top, "new", "b.test.mjs"),
-  ]);
+  const paths = ["src", "scripts", "test"].flatMap((top) => [join(top, "a.test.ts"), join(top, "new", "b.test.mjs")]);
   for (const path of paths) {
     mkdirSync(dirname(join(checkout, path)), { recursive: true });
     writeFileSync(join(checkout, path), "");

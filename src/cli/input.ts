@@ -2,7 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { Readable } from "node:stream";
 import { requestOverClientLimit } from "../client/connection/request-size.ts";
-import { hasCode } from "../client/kv/wait.ts";
+import { hasCode } from "../client/context/operation-context.ts";
 import { decodeText, inputTooLarge, readBytes, readLines, type SizeLimit } from "../shared/node/text-reader.ts";
 import { formatDuration } from "./duration.ts";
 import { oneLine, usageError } from "./failure.ts";

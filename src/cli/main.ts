@@ -11,7 +11,7 @@
 let words: readonly string[] = process.argv.slice(2);
 if (words[0]?.startsWith("-")) {
   const { withImpliedServe } = await import("./serve/command-line.ts");
-  const { verbs } = await import("./verbs.ts");
+  const { verbs } = await import("./command-table.ts");
   words = withImpliedServe(
     words,
     verbs.map(({ name }) => name),

@@ -1,5 +1,5 @@
 import type { Quorate } from "../client/api/quorate.ts";
-import type { ConsulLibrary } from "./template/library.ts";
+import type { ConsulLibrary } from "./template/backend.ts";
 
 /** Reports the cause when an outage starts, and null when it ends. Watches resume silently, so users would not notice. */
 export async function followOutages(q: Quorate | ConsulLibrary, tell: (why: string | null) => void): Promise<void> {

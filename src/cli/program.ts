@@ -1,12 +1,12 @@
-/** The command tree: its verbs stand in `verbs.ts`, each in a file of its own. */
+/** The command tree: its verbs stand in `command-table.ts`, each in a file of its own. */
 import { Command, CommanderError } from "commander";
 import { redactUrl } from "../client/drivers/url.ts";
 import { QUORATE_VERSION } from "../server/member/version.ts";
 import { checkArgumentEncoding, warnOnReplacedOptions } from "./argument-checks.ts";
 import { addClientOptions } from "./client-settings.ts";
+import { verbs } from "./command-table.ts";
 import { ExitCode, ExitWith, exitCodeOf, oneLine } from "./failure.ts";
 import type { Terminal } from "./terminal.ts";
-import { verbs } from "./verbs.ts";
 
 /** @param isWanted which verbs are there with all they have; the others can only be listed */
 export async function createProgram(

@@ -3,13 +3,13 @@
  * transaction's text form take the same, so it is said once.
  */
 import { type Command, Option } from "commander";
-import type { KeyRange } from "../client/kv/follow.ts";
+import type { KeyRange } from "../client/kv/list-and-watch.ts";
 import { NO_END, prefixRange } from "../client/kv/requests.ts";
 import type { ByteString, DeleteRangeRequest, PutRequest, RangeRequest } from "../shared/wire/kv.ts";
 import { SortOrder, SortTarget } from "../shared/wire/kv.ts";
 import { usageError } from "./failure.ts";
 import type { PlainOptions } from "./format/plain.ts";
-import { leaseNumber, wholeNumber } from "./words.ts";
+import { leaseNumber, wholeNumber } from "./parse-arguments.ts";
 
 interface KeysOptions {
   readonly prefix?: boolean;

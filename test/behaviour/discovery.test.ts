@@ -7,7 +7,7 @@ import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { eventually } from "../support/eventually.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./surroundings.ts";
+import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
 
 const skip = missingTarget();
 

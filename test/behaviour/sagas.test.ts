@@ -1,6 +1,6 @@
 /**
  * Sagas while the leader is killed. The same suite runs on clusters of each engine, on a real etcd
- * (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `surroundings.ts`.
+ * (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `fixture.ts`.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -9,7 +9,7 @@ import { refused } from "../../src/client/transactions/saga/errors.ts";
 import { type SagaPlan, saga } from "../../src/client/transactions/saga/plan.ts";
 import { storeBarrier } from "../../src/client/transactions/tcc/store-barrier.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./surroundings.ts";
+import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
 
 const skip = missingTarget();
 const SUITE_MS = 600_000;

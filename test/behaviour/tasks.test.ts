@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./surroundings.ts";
+import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 

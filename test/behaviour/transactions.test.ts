@@ -1,6 +1,6 @@
 /**
  * Transactions over several participants while the leader is killed: the same suite on clusters of each engine, on a real
- * etcd (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `surroundings.ts`.
+ * etcd (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `fixture.ts`.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -9,7 +9,7 @@ import { json } from "../../src/client/kv/codec.ts";
 import { MemoryParticipant, MemoryPlace } from "../../src/client/transactions/testing/memory-participant.ts";
 import type { QuorateError } from "../../src/errors.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./surroundings.ts";
+import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 

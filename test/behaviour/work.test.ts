@@ -1,13 +1,13 @@
 /**
  * Queues and tasks while the leader is killed. The same suite runs on clusters of each engine, on a real etcd
- * (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `surroundings.ts`.
+ * (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `fixture.ts`.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { json } from "../../src/client/kv/codec.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./surroundings.ts";
+import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 

@@ -10,7 +10,7 @@ import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
-import { hasCode, isRetryable } from "../../src/client/kv/wait.ts";
+import { hasCode, isRetryable } from "../../src/client/context/operation-context.ts";
 import type { TaskHandle } from "../../src/client/work/tasks/handle.ts";
 import type { SubmitOptions, TaskType } from "../../src/client/work/tasks/tasks.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
@@ -18,7 +18,7 @@ import { eventually } from "../support/eventually.ts";
 import { seeded } from "../support/seeded.ts";
 import { missingTarget } from "../support/target.ts";
 import { FAULTS } from "./nemesis.ts";
-import { AttemptBook } from "./tasks/attempt-book.ts";
+import { AttemptBook } from "./tasks/attempt-log.ts";
 import { Fleet } from "./tasks/fleet.ts";
 import { GROUP } from "./tasks/messages.ts";
 

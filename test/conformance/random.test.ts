@@ -24,7 +24,7 @@ import {
 } from "../../src/shared/wire/gen/etcdserverpb/lease_pb.ts";
 import { ETCD, missing } from "../support/programs.ts";
 import { type Seeded, seeded } from "../support/seeded.ts";
-import { type Answer, Twins } from "./twins.ts";
+import { type Answer, Twins } from "./differential.ts";
 
 const REQUESTS = 2_000;
 

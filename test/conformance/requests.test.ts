@@ -40,7 +40,7 @@ import {
 } from "../../src/shared/wire/gen/etcdserverpb/maintenance_pb.ts";
 import { eventually } from "../support/eventually.ts";
 import { ETCD, missing } from "../support/programs.ts";
-import { Twins } from "./twins.ts";
+import { Twins } from "./differential.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

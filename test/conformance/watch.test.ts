@@ -22,7 +22,7 @@ import {
 import { eventually } from "../support/eventually.ts";
 import { ETCD, missing } from "../support/programs.ts";
 import { seeded } from "../support/seeded.ts";
-import { type Answer, normal, type Twin, Twins } from "./twins.ts";
+import { type Answer, normal, type Twin, Twins } from "./differential.ts";
 
 const ROUNDS = 30;
 

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { twoPhaseModel } from "../../src/client/transactions/protocol/testing/two-phase-model.ts";
 import type { QuorateError } from "../../src/errors.ts";
-import { type Failure, ProtocolLife } from "./protocol-life.ts";
+import { type Failure, ProtocolLife } from "./protocol-run.ts";
 import { type Program, placed, TransactionWorld } from "./world.ts";
 
 interface Case {

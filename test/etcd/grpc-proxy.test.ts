@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { after, before, describe, test } from "node:test";
-import { watchOf } from "../../src/client/connection/remote/testing/store-world.ts";
+import { watchOf } from "../../src/client/connection/remote/testing/store-fixture.ts";
 import type { Watch } from "../../src/client/connection/store.ts";
 import { connect, type Quorate } from "../../src/index.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
 import { describe, type TestContext, test } from "node:test";
-import { watchOf } from "../../src/client/connection/remote/testing/store-world.ts";
-import { taking } from "../../src/client/connection/remote/testing/watch-room.ts";
+import { watchOf } from "../../src/client/connection/remote/testing/store-fixture.ts";
+import { taking } from "../../src/client/connection/remote/testing/watch-fixture.ts";
 import { connect, type QuorateError } from "../../src/index.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";

@@ -22,7 +22,7 @@ test("every guarantee names tests that are there", () => {
 });
 
 test("links lead somewhere", () => {
-  const pages = globSync(["*.md", "docs/**/*.md", "bench/*.md", "zoo/*.md"], { cwd: root });
+  const pages = globSync(["*.md", "docs/**/*.md", "bench/*.md", "test/mutation/*.md"], { cwd: root });
   assert.ok(pages.length > 20, `only ${pages.length} pages were found`);
   const broken: string[] = [];
   for (const page of pages) {

@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { putRequest } from "../../src/client/kv/requests.ts";
 import { engines } from "../../src/server/consensus/engines.ts";
 import { assemble, type RunningMember } from "../../src/server/member/assemble.ts";
-import type { Method } from "../../src/server/member/front-door.ts";
+import type { Method } from "../../src/server/member/grpc-listener.ts";
 import type { MemberOptions } from "../../src/server/member/member-options.ts";
 import { createMethods } from "../../src/server/member/methods.ts";
 import { execute } from "../../src/server/member/service-context.ts";
 import { ownCommand } from "../../src/server/state-machine/command.ts";
 import { rangeRequest } from "../../src/shared/wire/range-request.ts";
 import type { VirtualMachine } from "../../src/simulator/virtual/machine.ts";
-import { MachineRoom } from "../../src/simulator/virtual/testing/machine-room.ts";
+import { MachineRoom } from "../../src/simulator/virtual/testing/fixture.ts";
 
 export type Options = Partial<MemberOptions>;
 export const FORCE = { forceNewCluster: true };

@@ -10,7 +10,7 @@ import { decodeSlot, encodeSlot } from "../../src/server/persistence/tail.ts";
 import { AlarmType } from "../../src/server/state-machine/alarms.ts";
 import { ownCommand } from "../../src/server/state-machine/command.ts";
 import { diskFault } from "../../src/simulator/virtual/disk-fault.ts";
-import { MachineRoom } from "../../src/simulator/virtual/testing/machine-room.ts";
+import { MachineRoom } from "../../src/simulator/virtual/testing/fixture.ts";
 import { cluster, FORCE, KEYS, Member, urlsOf } from "./simulated-cluster.ts";
 
 const WRITES = 90;

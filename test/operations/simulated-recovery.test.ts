@@ -1,7 +1,7 @@
 /** --force-new-cluster and snapshot downloads, with real members on simulated disks, clocks and links. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { StreamCall } from "../../src/server/member/front-door.ts";
+import type { StreamCall } from "../../src/server/member/grpc-listener.ts";
 import { execute, linearize } from "../../src/server/member/service-context.ts";
 import { AuthOperation } from "../../src/server/state-machine/auth/change.ts";
 import { ownCommand } from "../../src/server/state-machine/command.ts";

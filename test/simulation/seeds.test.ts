@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { fastPathMarks } from "../../src/simulator/cluster/marks.ts";
+import { fastPathMarks } from "../../src/simulator/cluster/coverage.ts";
 import { assertReached, simulate } from "./simulate.ts";
 
 const quorate = fileURLToPath(new URL("../../bin/quorate", import.meta.url));

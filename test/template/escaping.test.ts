@@ -7,12 +7,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
+import { outputsOf, pairsIn } from "../../src/cli/template/arguments.ts";
 import { identifier, quoteHaproxy, quoteNginx } from "../../src/cli/template/escape.ts";
 import { Renderer } from "../../src/cli/template/renderer.ts";
-import { outputsOf, pairsIn } from "../../src/cli/template/words.ts";
 import type { Services } from "../../src/client/discovery/registry/services.ts";
 import { putRequest } from "../../src/client/kv/requests.ts";
-import { stayAlive } from "../../src/shared/node/stay-alive.ts";
+import { stayAlive } from "../../src/shared/node/hold-process.ts";
 import { realServices } from "../discovery/real-time.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePort } from "../support/ports.ts";

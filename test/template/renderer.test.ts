@@ -13,8 +13,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
+import { outputsOf } from "../../src/cli/template/arguments.ts";
 import { Renderer, type RendererOptions } from "../../src/cli/template/renderer.ts";
-import { outputsOf } from "../../src/cli/template/words.ts";
 import { MemoryServer } from "../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../src/client/connection/testing/memory-store.ts";
 import { Services } from "../../src/client/discovery/registry/services.ts";

@@ -8,10 +8,10 @@ import type { Branch } from "../../src/client/transactions/participant.ts";
 import { QuorateError } from "../../src/errors.ts";
 import { eventually } from "../support/eventually.ts";
 import { missing } from "../support/programs.ts";
+import { KINDS, type Place } from "./participants/accounts.ts";
 import type { BranchSettings } from "./participants/branch-process.ts";
-import { LossyDoor } from "./participants/lossy-door.ts";
+import { LossyDoor } from "./participants/cutting-proxy.ts";
 import type { AnyParticipant, Statements } from "./participants/participant-at.ts";
-import { KINDS, type Place } from "./participants/places.ts";
 
 const program = fileURLToPath(new URL("participants/branch-process.ts", import.meta.url));
 /** For a call that is to succeed, on a busy machine. */

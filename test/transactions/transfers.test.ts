@@ -16,8 +16,8 @@ import { missing } from "../support/programs.ts";
 import { seeded } from "../support/seeded.ts";
 import type { AnyParticipant } from "./participants/participant-at.ts";
 import { Bank } from "./transfers/bank.ts";
-import { Books, type Contents } from "./transfers/books.ts";
 import { FAULTS } from "./transfers/faults.ts";
+import { Books, type Contents } from "./transfers/ledger-check.ts";
 import type { Place } from "./transfers/messages.ts";
 
 const MINUTES = Number(process.env["QUORATE_TRANSFER_MINUTES"] ?? 1);

@@ -6,7 +6,7 @@ import { permissionDenied, unavailable } from "../../src/client/drivers/errors.t
 import { bytes, json } from "../../src/client/kv/codec.ts";
 import { outcomeUnknown } from "../../src/client/session/errors.ts";
 import { STORE_QUEUE } from "../../src/client/work/capabilities.ts";
-import type { MessageCapabilities } from "../../src/client/work/neutral.ts";
+import type { MessageCapabilities } from "../../src/client/work/interfaces.ts";
 import type { SendOptions } from "../../src/client/work/queue/sender.ts";
 import { type RelayTarget, relay } from "../../src/client/work/relay/relay.ts";
 import { invalidArgument } from "../../src/shared/arguments/check.ts";

@@ -4,10 +4,10 @@ import type {
   CounterProvider,
   ReadWriteLockProvider,
   WeightedSemaphoreProvider,
-} from "../../client/coordination/neutral.ts";
+} from "../../client/coordination/interfaces.ts";
 import type { ServiceDiscovery } from "../../client/discovery/registry/discovery.ts";
-import type { QueueProvider } from "../../client/work/neutral.ts";
-import { searchPeersIn } from "../../shared/node/peer.ts";
+import type { QueueProvider } from "../../client/work/interfaces.ts";
+import { searchPeersIn } from "../../shared/node/peer-dependency.ts";
 import { asUsageError, type Connector, surroundingsOf, withQuorate } from "../client-options.ts";
 import { backendOf, timeoutOf, unsupportedOn, valueOf } from "../client-settings.ts";
 import { backendSettingsOf, rethrowWithFlags } from "./settings.ts";

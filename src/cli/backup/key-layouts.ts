@@ -1,6 +1,7 @@
 /** The keys of primitives whose state depends on more than a key and its value. See docs/internals/backup.md. */
+
+import { hasCode } from "../../client/context/operation-context.ts";
 import { parseServiceKey } from "../../client/discovery/registry/keys.ts";
-import { hasCode } from "../../client/kv/wait.ts";
 import {
   BRANCHES,
   type BranchRecord,

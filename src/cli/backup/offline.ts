@@ -1,6 +1,6 @@
 /** `--data-dir` of `backup` and `snapshot save`: reads a stopped member's directory without changing it. */
 import type { Command } from "commander";
-import { hasCode } from "../../client/kv/wait.ts";
+import { hasCode } from "../../client/context/operation-context.ts";
 import type { Keyspace } from "../../server/state-machine/keyspace.ts";
 import { dataDirOf, timeoutOf, valueOf } from "../client-settings.ts";
 import { oneLine, usageError } from "../failure.ts";

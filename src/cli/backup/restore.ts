@@ -1,8 +1,8 @@
 /** Writes saved keys into a cluster through the etcd API, in transactions within the default limits. */
 
 import type { Store } from "../../client/connection/store.ts";
+import { hasCode } from "../../client/context/operation-context.ts";
 import { deleteOp, isAbsent, putOp, putRequest, rangeRequest } from "../../client/kv/requests.ts";
-import { hasCode } from "../../client/kv/wait.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { LeaseId, RequestOp } from "../../shared/wire/kv.ts";
 import { callError, oneLine } from "../failure.ts";

@@ -2,7 +2,7 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Disk } from "../../environment.ts";
-import { isMissing } from "../../server/persistence/fault.ts";
+import { isMissing } from "../../server/persistence/errors.ts";
 import { identityName } from "../../server/persistence/identity.ts";
 import {
   isIgnoredName,

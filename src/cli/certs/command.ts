@@ -5,10 +5,10 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import { escapeControls } from "../../shared/node/control-characters.ts";
 import { warnIgnored } from "../argument-checks.ts";
+import { example } from "../commands/help.ts";
 import { oneLine, usageError } from "../failure.ts";
+import { wholeNumber } from "../parse-arguments.ts";
 import { type Terminal, warn } from "../terminal.ts";
-import { example } from "../verbs/example.ts";
-import { wholeNumber } from "../words.ts";
 import { existingFiles, readCa, writePair } from "./files.ts";
 import { MEMBER_COMMON_NAME, parseSubjects, type Subject } from "./subjects.ts";
 

@@ -4,12 +4,12 @@ import { fileURLToPath } from "node:url";
 import type { Command } from "commander";
 import type { DashboardServer } from "../../dashboard/server.ts";
 import { engineNames } from "../../server/consensus/engine-names.ts";
+import { example } from "../commands/help.ts";
 import { engineName } from "../engine-name.ts";
 import { oneLine, usageError } from "../failure.ts";
+import { wholeNumber } from "../parse-arguments.ts";
 import { type Terminal, warn } from "../terminal.ts";
 import { DASHBOARD_PORT, listen } from "../ui/listen.ts";
-import { example } from "../verbs/example.ts";
-import { wholeNumber } from "../words.ts";
 import {
   checkPorts,
   clientUrl,
@@ -80,7 +80,7 @@ async function runDev(settings: DevOptions, terminal: Terminal): Promise<void> {
   prepareDataDir(settings);
   const { launchMember } = await import("./process.ts");
   const { Supervisor } = await import("./supervisor.ts");
-  const { SignalGate } = await import("../signal-gate.ts");
+  const { SignalGate } = await import("../shutdown-signals.ts");
   const { banner } = await import("./banner.ts");
 
   const script = fileURLToPath(new URL("../../../bin/quorate", import.meta.url));

@@ -2,10 +2,10 @@
 import type { Command } from "commander";
 import type { Files } from "../../client/files/files.ts";
 import { QuorateError } from "../../errors.ts";
-import { searchPeersIn } from "../../shared/node/peer.ts";
+import { searchPeersIn } from "../../shared/node/peer-dependency.ts";
 import { asUsageError, type Surroundings, withQuorate } from "../client-options.ts";
 import { ExitCode, ExitWith, exitCodeOfSignal, oneLine } from "../failure.ts";
-import { Interrupt } from "../holding/interrupt.ts";
+import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
 import { storageOf } from "./storages.ts";
 

@@ -1,9 +1,9 @@
 /** The results of the `files` subcommands in each output format. */
 import type { FileGcReport, FileInfo, FileVerifyReport } from "../../client/files/types.ts";
 import type { Output } from "../client-options.ts";
+import { safe } from "../commands/work-arguments.ts";
 import type { JsonObject } from "../format/json.ts";
 import { plainRows, table } from "../format/table.ts";
-import { safe } from "../verbs/work-words.ts";
 import { sizeText } from "./progress.ts";
 
 export function fileOutput(file: FileInfo): Output {

@@ -1,5 +1,5 @@
 /** The progress of a transfer, shown only if standard error is a terminal. */
-import { LiveLine, progressText } from "../format/live-line.ts";
+import { LiveLine, progressText } from "../format/progress-line.ts";
 import type { Terminal } from "../terminal.ts";
 
 const REDRAW_MS = 100;

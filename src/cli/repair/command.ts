@@ -1,8 +1,8 @@
 /** `quorate repair`: rebuilds one member from the intact parts of several data directories. */
 import type { Command } from "commander";
+import { example } from "../commands/help.ts";
 import { callError } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "../verbs/example.ts";
 
 export function addRepair(program: Command, terminal: Terminal): void {
   const command = program

@@ -4,7 +4,7 @@ import { engines } from "../../server/consensus/engines.ts";
 import { rebuild } from "../../server/member/repair/rebuild.ts";
 import { salvage } from "../../server/member/repair/salvage.ts";
 import { writeMember } from "../../server/member/repair/write-member.ts";
-import { corrupt } from "../../server/persistence/fault.ts";
+import { corrupt } from "../../server/persistence/errors.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
 import { defaultRevision } from "../backup/revision.ts";
 import { populate, requireEmpty } from "../backup/staging.ts";

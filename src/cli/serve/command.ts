@@ -1,9 +1,9 @@
 /** The `serve` verb: its flags, and the way from them to a running member. */
 import { type Command, Option } from "commander";
 import { ETCD_VERSION, QUORATE_VERSION } from "../../server/member/version.ts";
+import { example } from "../commands/help.ts";
 import { ExitCode, ExitWith, oneLine } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "../verbs/example.ts";
 import { type CommandLine, parseCommandLine } from "./command-line.ts";
 import { CONFIG_FILE_FLAG, type Flag, flags } from "./flags.ts";
 

@@ -1,7 +1,7 @@
 /** What `quorate serve` was told, checked as a whole: the configuration of one member. */
 import { engines } from "../../server/consensus/engines.ts";
 import type { MemberOptions } from "../../server/member/member-options.ts";
-import type { AutoCompaction } from "../../server/replica/housekeeping.ts";
+import type { AutoCompaction } from "../../server/replica/compactor.ts";
 import { goDuration } from "../../shared/node/go-duration.ts";
 import { clusterConfig } from "./config-cluster.ts";
 import { discoveryFlags, optionFlags } from "./flags.ts";

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { authProblems } from "../../server/member/access/settings.ts";
-import { tlsProblems } from "../../server/member/encryptions.ts";
+import { tlsProblems } from "../../server/member/tls/contexts.ts";
 import { identityName } from "../../server/persistence/identity.ts";
 import { AS_ETCD, type CommandLine } from "./command-line.ts";
 import { dataDirOf, type ServeConfig, serveConfig } from "./config.ts";

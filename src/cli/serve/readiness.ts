@@ -1,6 +1,6 @@
 /** The moment at which etcd reports readiness: a quorum works, and has recorded this member's name and client URLs. */
 import type { MemberOptions } from "../../server/member/member-options.ts";
-import type { Replica } from "../../server/replica/face.ts";
+import type { Replica } from "../../server/replica/interface.ts";
 
 export type JoiningReplica = Pick<Replica, "memberId" | "keyspace" | "status" | "onStatusChange" | "linearize">;
 

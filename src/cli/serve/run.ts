@@ -13,7 +13,7 @@ import { QUORATE_VERSION } from "../../server/member/version.ts";
 import { addressText, readAddress } from "../../shared/wire/urls.ts";
 import { isStopAll, type ReportToParent } from "../dev/reports.ts";
 import { ExitCode, oneLine } from "../failure.ts";
-import { SignalGate } from "../signal-gate.ts";
+import { SignalGate } from "../shutdown-signals.ts";
 import type { Terminal } from "../terminal.ts";
 import { compileSooner } from "./compiler.ts";
 import type { LogLevel, ServeConfig } from "./config.ts";

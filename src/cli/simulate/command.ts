@@ -4,11 +4,11 @@ import { type Command, InvalidArgumentError } from "commander";
 import { engineNames } from "../../server/consensus/engine-names.ts";
 import { type FaultKind, faultKinds } from "../../simulator/cluster/faults/fault.ts";
 import { programFaultKinds } from "../../simulator/cluster/plan/recipe-plan.ts";
+import { example } from "../commands/help.ts";
 import { engineName } from "../engine-name.ts";
 import { callError, usageError } from "../failure.ts";
+import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "../verbs/example.ts";
-import { wholeNumber } from "../words.ts";
 import type { Run } from "./run.ts";
 
 interface Settings {

@@ -14,16 +14,16 @@
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { Backoff } from "../../client/connection/backoff.ts";
-import { Bell } from "../../client/discovery/registry/bell.ts";
+import { Bell } from "../../client/discovery/registry/notifier.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { oneLine } from "../failure.ts";
 import { updateFile } from "../replace-file.ts";
-import { isOwed, owe, settle } from "./debt.ts";
-import type { Template } from "./language.ts";
-import type { Library } from "./library.ts";
+import type { Library } from "./backend.ts";
+import type { Template } from "./compile.ts";
+import { vocabulary } from "./functions.ts";
+import { isOwed, owe, settle } from "./pending-reload.ts";
 import { quoted, runShell } from "./shell-command.ts";
 import { Sources } from "./sources.ts";
-import { vocabulary } from "./vocabulary.ts";
 
 /** A template, and the file that is made of it. */
 export interface Output {

@@ -1,5 +1,5 @@
 import { formatDuration } from "../duration.ts";
-import { ProcessGroup } from "../holding/process-group.ts";
+import { ProcessGroup } from "../run-under-lock/process-group.ts";
 
 /** From SIGTERM to SIGKILL for a command that takes too long, ms. */
 const GRACE_MS = 5_000;

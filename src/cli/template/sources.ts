@@ -7,8 +7,8 @@
  *       └───────────────────── changed() ◀── its first state, each later one ─┘
  */
 import type { Instance } from "../../client/discovery/registry/instance.ts";
+import { type Library, type Pairs, watchPairs } from "./backend.ts";
 import { watchHostName } from "./host-names.ts";
-import { type Library, type Pairs, watchPairs } from "./library.ts";
 
 interface Source {
   /** Null: not known yet. */

@@ -4,11 +4,11 @@ import type { Command } from "commander";
 import { parseHost } from "../../dashboard/origin.ts";
 import { openQuorate } from "../client-options.ts";
 import { addClientOptions, connectionOf, storeOptions } from "../client-settings.ts";
+import { example } from "../commands/help.ts";
 import { usageError } from "../failure.ts";
-import { Interrupt } from "../holding/interrupt.ts";
+import { wholeNumber } from "../parse-arguments.ts";
+import { Interrupt } from "../run-under-lock/interrupt.ts";
 import { type Terminal, warn } from "../terminal.ts";
-import { example } from "../verbs/example.ts";
-import { wholeNumber } from "../words.ts";
 import { DASHBOARD_PORT, listen } from "./listen.ts";
 
 interface UiSettings {

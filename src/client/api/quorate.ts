@@ -5,11 +5,11 @@
  * `client/connection/store.ts` alone. Each says in its header what it promises, what not, how it fails, and its keys. Must not know:
  * how a store reaches its members; a clock other than the store's; any global state.
  *
- *     session.ts ── settled-writes.ts        a lease as an object; writes whose outcome becomes known
+ *     session.ts ── exactly-once-writer.ts        a lease as an object; writes whose outcome becomes known
  *        │  shared-session.ts, admission.ts  one for all recipes, replaced when lost
- *        ├─ line.ts, entrance.ts, hold.ts    fair lines, and what is held
+ *        ├─ wait-queue.ts, acquirer.ts, hold.ts    fair lines, and what is held
  *        │     mutex, read-write-lock, semaphore, multi-lock, election, ranked-election, double-barrier
- *        ├─ register.ts                      one key, each change exactly once
+ *        ├─ exactly-once-key.ts                      one key, each change exactly once
  *        │     counter, high-rate-counter, sharded-counter, atomic-value, latch, block-ids
  *        ├─ membership, snowflake-ids        keys of a session
  *        ├─ barrier, rate-limiter            keys alone
@@ -57,7 +57,7 @@ import {
   Transactions,
   type TransactionsOptions,
 } from "../transactions/transactions.ts";
-import { namesOf } from "../work/names-there.ts";
+import { namesOf } from "../work/list-names.ts";
 import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
 import { Schedules } from "../work/schedules/schedules.ts";
 import { Tasks } from "../work/tasks/tasks.ts";

@@ -5,7 +5,7 @@ import { GrpcStatus, type QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import { CallFailure } from "./channel.ts";
 import { remoteError, storeErrors } from "./errors.ts";
-import { verdictOf } from "./remote/verdict.ts";
+import { verdictOf } from "./remote/classify-failure.ts";
 
 describe("what a member answers", () => {
   test("has etcd's own code by its text, whatever its status", () => {

@@ -5,7 +5,7 @@
  * (`etcdserver/apply/quota.go`) applies the write and returns the same error. So the outcome is unknown, but it is final: the
  * write is no longer in flight, and a linearizable read shows what happened.
  *
- * A Quorate member never applies such a write, and says so in a trailer (`shared/grpc/ending.ts`).
+ * A Quorate member never applies such a write, and says so in a trailer (`shared/grpc/trailers.ts`).
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { CallFailure } from "./channel.ts";

@@ -2,12 +2,12 @@
  * A value that is changed only from what it was known to be: compare and set by revision.
  *
  *     value/<name>//value                the value
- *     value/<name>//writer/<lease>       see `register.ts`
+ *     value/<name>//writer/<lease>       see `exactly-once-key.ts`
  *
  * Promises: a change is made exactly once, and only if nobody changed the value since it was read, also not to something
  * else and back (A-B-A): revisions never come back, values do.
  *
- * How it fails: `OUTCOME_UNKNOWN` as in `register.ts`.
+ * How it fails: `OUTCOME_UNKNOWN` as in `exactly-once-key.ts`.
  */
 
 import { checkOptions } from "../../shared/arguments/check.ts";
@@ -16,7 +16,7 @@ import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { type Codec, decodeWith, encodeWith } from "../kv/codec.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import type { SessionSource } from "../session/session.ts";
-import { Register } from "./register.ts";
+import { Register } from "./exactly-once-key.ts";
 
 /** A value and its revision. The value is null if it is not set. */
 export interface Versioned<T> {

@@ -2,7 +2,7 @@
  * Numbers that nobody else gets: 1, 2, 3, … A program takes a block of them with one change, and gives them out itself.
  *
  *     ids/<name>//next                   the last number that was taken, in decimal
- *     ids/<name>//writer/<lease>         see `register.ts`
+ *     ids/<name>//writer/<lease>         see `exactly-once-key.ts`
  *
  * Promises: each number is given once. One program's numbers grow.
  *
@@ -18,7 +18,7 @@ import { described, namePrefix } from "../kv/names.ts";
 import { clusterWait } from "../session/cluster-wait.ts";
 import type { SessionSource } from "../session/session.ts";
 import { numberOf } from "./counter.ts";
-import { Register } from "./register.ts";
+import { Register } from "./exactly-once-key.ts";
 
 /** Options for `BlockIds`. */
 export interface BlockIdsOptions {

@@ -2,14 +2,14 @@
  * A number that all share. Each add counts exactly once, also when its answer is lost.
  *
  *     counter/<name>//value              the number, in decimal, of any size
- *     counter/<name>//writer/<lease>     see `register.ts`
+ *     counter/<name>//writer/<lease>     see `exactly-once-key.ts`
  *
  * Promises: `add` gives the number as this add made it; all adds of all programs stand in one order (linearizable).
  *
  * Does not promise: speed where many add at once: each add is a transaction that fails when another was quicker. For that
  * there are `high-rate-counter.ts` (one program's adds are combined) and `sharded-counter.ts`.
  *
- * How it fails: `OUTCOME_UNKNOWN` as in `register.ts`. `MISMATCH`: what is there is no number.
+ * How it fails: `OUTCOME_UNKNOWN` as in `exactly-once-key.ts`. `MISMATCH`: what is there is no number.
  */
 
 import { badValue, checkOptions } from "../../shared/arguments/check.ts";
@@ -19,7 +19,7 @@ import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import type { SessionSource } from "../session/session.ts";
 import { mismatch } from "./errors.ts";
-import { Register } from "./register.ts";
+import { Register } from "./exactly-once-key.ts";
 
 /** A distributed counter. Each addition is applied exactly once, even if its response is lost. */
 export class Counter {

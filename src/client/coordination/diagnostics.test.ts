@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Listener } from "../connection/testing/heard.ts";
+import { Listener } from "../connection/testing/diagnostics-recorder.ts";
 import { MemoryWorld } from "../connection/testing/memory-world.ts";
 import { Session } from "../session/session.ts";
 import { Mutex } from "./mutex.ts";

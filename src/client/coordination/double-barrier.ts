@@ -22,17 +22,17 @@ import type { ByteString, TxnRequest } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost } from "../connection/no-space.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { follow } from "../kv/follow.ts";
+import { isRetryable, onceIfZero, Wait } from "../context/operation-context.ts";
+import { follow } from "../kv/list-and-watch.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, putOp } from "../kv/requests.ts";
-import { isRetryable, onceIfZero, Wait } from "../kv/wait.ts";
 import { closedSharing } from "../session/errors.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { admit } from "./admission.ts";
 import { evicted } from "./errors.ts";
 import { Hold, type Place } from "./hold.ts";
-import { Line } from "./line.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
+import { Line } from "./wait-queue.ts";
+import { admit } from "./with-session.ts";
 
 /** Options for `DoubleBarrier`. */
 export interface DoubleBarrierOptions {

@@ -22,17 +22,17 @@ import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, Compare, KeyValue } from "../../shared/wire/kv.ts";
 import { stoppable } from "../connection/stoppable.ts";
 import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
-import { follow } from "../kv/follow.ts";
+import { Wait } from "../context/operation-context.ts";
+import { follow } from "../kv/list-and-watch.ts";
 import { described, prefixOf } from "../kv/names.ts";
 import { isAbsent, isCreatedAt, prefixRange } from "../kv/requests.ts";
-import { Wait } from "../kv/wait.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { admit } from "./admission.ts";
 import { mismatch } from "./errors.ts";
 import { Hold, whileHeld } from "./hold.ts";
 import { keepLeading, type LeaderWork } from "./keep-leading.ts";
-import { type Contender, Line, nearest, throwKeyLost } from "./line.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
+import { type Contender, Line, nearest, throwKeyLost } from "./wait-queue.ts";
+import { admit } from "./with-session.ts";
 
 /** Options for `Election`. */
 export interface ElectionOptions {

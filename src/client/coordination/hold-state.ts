@@ -4,7 +4,7 @@ import type { QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { type Ending, hasCode, Wait } from "../kv/wait.ts";
+import { type Ending, hasCode, Wait } from "../context/operation-context.ts";
 import { released } from "./errors.ts";
 import type { HeldLock } from "./held-lock.ts";
 

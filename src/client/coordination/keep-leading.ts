@@ -5,7 +5,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { hasCode, isRetryable, Wait } from "../kv/wait.ts";
+import { hasCode, isRetryable, Wait } from "../context/operation-context.ts";
 import type { HeldLock } from "./held-lock.ts";
 
 /** The work of a leader. It must return soon after `signal` aborts: leadership is ending, or the caller is stopping. */

@@ -2,7 +2,7 @@
  * A latch: opens when it was counted down to zero, and stays open.
  *
  *     latch/<name>//count                what is left, in decimal; none: it was not set
- *     latch/<name>//writer/<lease>       see `register.ts`
+ *     latch/<name>//writer/<lease>       see `exactly-once-key.ts`
  *
  *     not set ──(set n)──▶ closed: n ──(count down)──▶ … ──▶ 0: open
  *
@@ -14,16 +14,16 @@
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { follow } from "../kv/follow.ts";
+import { onceIfZero, Wait } from "../context/operation-context.ts";
+import { follow } from "../kv/list-and-watch.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { rangeRequest } from "../kv/requests.ts";
-import { onceIfZero, Wait } from "../kv/wait.ts";
 import { clusterWait } from "../session/cluster-wait.ts";
 import { closedSharing } from "../session/errors.ts";
 import type { SessionSource } from "../session/session.ts";
 import { numberOf } from "./counter.ts";
 import { mismatch, notCreated } from "./errors.ts";
-import { Register } from "./register.ts";
+import { Register } from "./exactly-once-key.ts";
 
 /** A countdown latch that opens permanently at zero. Each decrement is applied exactly once. */
 export class Latch {

@@ -18,16 +18,16 @@ import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
 import { stoppable } from "../connection/stoppable.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { follow } from "../kv/follow.ts";
+import { Wait } from "../context/operation-context.ts";
+import { follow } from "../kv/list-and-watch.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { getOp, isAbsent, isCreatedAt, prefixRange, rangeAt, rangeRequest } from "../kv/requests.ts";
-import { Wait } from "../kv/wait.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { admit } from "./admission.ts";
 import { taken } from "./errors.ts";
 import { Hold, type Place, whileHeld } from "./hold.ts";
-import { throwKeyLost } from "./line.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
+import { throwKeyLost } from "./wait-queue.ts";
+import { admit } from "./with-session.ts";
 
 /** Options for `Group`. */
 export interface GroupOptions {

@@ -16,15 +16,15 @@
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { type Wait } from "../context/operation-context.ts";
 import { described, namePrefix } from "../kv/names.ts";
-import { type Wait } from "../kv/wait.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { timeLockWait } from "../telemetry/lock-wait.ts";
-import { admit } from "./admission.ts";
-import { Entrance } from "./entrance.ts";
+import { Entrance } from "./acquirer.ts";
 import { Hold, type Place } from "./hold.ts";
-import { Line } from "./line.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
+import { Line } from "./wait-queue.ts";
+import { admit } from "./with-session.ts";
 
 /** Options for `MultiLock`. */
 export interface MultiLockOptions {

@@ -24,15 +24,15 @@
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
+import { Wait } from "../context/operation-context.ts";
 import { described, prefixOf } from "../kv/names.ts";
-import { Wait } from "../kv/wait.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
-import { Entrance } from "./entrance.ts";
+import { Entrance } from "./acquirer.ts";
 import { Hold, type Place, whileHeld } from "./hold.ts";
-import { type Contender, Line } from "./line.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
 import { Reentry } from "./reentry.ts";
+import { type Contender, Line } from "./wait-queue.ts";
 
 /** Options for `Mutex`. */
 export interface MutexOptions {

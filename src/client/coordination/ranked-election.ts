@@ -25,18 +25,18 @@ import * as is from "../../shared/arguments/rules.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, Compare, KeyValue } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { follow } from "../kv/follow.ts";
+import { Wait } from "../context/operation-context.ts";
+import { follow } from "../kv/list-and-watch.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { comparison, deleteOp, isAbsent, isCreatedAt, prefixRange, rangeRequest } from "../kv/requests.ts";
-import { Wait } from "../kv/wait.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { admit } from "./admission.ts";
 import { CANDIDATES, type Leader, OFFICE, observed } from "./election.ts";
 import { evicted, handedOver, mismatch } from "./errors.ts";
 import { Hold, type Place } from "./hold.ts";
 import { keepLeading, type LeaderWork } from "./keep-leading.ts";
-import { Line } from "./line.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
+import { Line } from "./wait-queue.ts";
+import { admit } from "./with-session.ts";
 
 /** Options for `RankedElection`. */
 export interface RankedElectionOptions {

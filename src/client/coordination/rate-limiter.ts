@@ -20,11 +20,11 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
+import { hasCode, onceIfZero, Wait } from "../context/operation-context.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { comparison, putOp, rangeRequest } from "../kv/requests.ts";
-import { hasCode, onceIfZero, Wait } from "../kv/wait.ts";
 import { numberOf } from "./counter.ts";
-import { Line } from "./line.ts";
+import { Line } from "./wait-queue.ts";
 
 /** Options for `RateLimiter`. */
 export interface RateLimiterOptions {

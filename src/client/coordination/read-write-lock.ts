@@ -24,10 +24,10 @@ import { described, namePrefix } from "../kv/names.ts";
 import { prefixRange, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
-import { Entrance } from "./entrance.ts";
+import { Entrance } from "./acquirer.ts";
 import { Hold, whileHeld } from "./hold.ts";
-import { type Contender, contender, Line } from "./line.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
+import { type Contender, contender, Line } from "./wait-queue.ts";
 
 /** Options for `ReadWriteLock`. */
 export interface ReadWriteLockOptions {

@@ -1,5 +1,5 @@
 import { assert } from "../../errors.ts";
-import type { Wait } from "../kv/wait.ts";
+import type { Wait } from "../context/operation-context.ts";
 
 /** One of the times that a place was entered. */
 export interface Entry<Place> {

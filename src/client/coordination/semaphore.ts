@@ -27,16 +27,16 @@ import { type ByteString, type RequestOp, SortOrder, SortTarget } from "../../sh
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
+import { hasCode, isRetryable, type Wait } from "../context/operation-context.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
-import { hasCode, isRetryable, type Wait } from "../kv/wait.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
-import { admit } from "./admission.ts";
 import { mismatch } from "./errors.ts";
 import { Hold, type Place, whileHeld } from "./hold.ts";
-import { type Contender, contender, type Joined, Line, nearest, type View } from "./line.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
+import { type Contender, contender, type Joined, Line, nearest, type View } from "./wait-queue.ts";
+import { admit } from "./with-session.ts";
 
 /** Options for `Semaphore`. */
 export interface SemaphoreOptions {

@@ -3,7 +3,7 @@
  * way; the counter is their sum.
  *
  *     sharded/<name>//<shard>            a part of the number, in decimal; <shard> from 0 on
- *     sharded/<name>//writer/<lease>     see `register.ts`
+ *     sharded/<name>//writer/<lease>     see `exactly-once-key.ts`
  *
  * Promises: each add counts exactly once. `get` is the sum at one revision: what was added before it began is in it.
  *
@@ -20,7 +20,7 @@ import { described, namePrefix } from "../kv/names.ts";
 import { prefixRange, rangeRequest } from "../kv/requests.ts";
 import type { SessionSource } from "../session/session.ts";
 import { numberOf, wholeNumber } from "./counter.ts";
-import { Register } from "./register.ts";
+import { Register } from "./exactly-once-key.ts";
 
 /** Options for `ShardedCounter`. */
 export interface ShardedCounterOptions {

@@ -20,14 +20,14 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, RangeResult } from "../../shared/wire/kv.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { Wait } from "../context/operation-context.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
-import { Wait } from "../kv/wait.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { admit } from "./admission.ts";
 import { numberOf } from "./counter.ts";
 import { exhausted } from "./errors.ts";
 import { Hold } from "./hold.ts";
+import { admit } from "./with-session.ts";
 
 /** 2024-01-01T00:00:00Z, ms. */
 const EPOCH_MS = 1_704_067_200_000;

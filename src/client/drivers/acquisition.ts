@@ -9,7 +9,7 @@
  */
 import type { QuorateError } from "../../errors.ts";
 import { Backoff } from "../connection/backoff.ts";
-import { type Ending, hasCode, Wait } from "../kv/wait.ts";
+import { type Ending, hasCode, Wait } from "../context/operation-context.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import type { Claim, ClaimRequest, Grant, LockDriver } from "./driver.ts";
 import { leaseClosed } from "./errors.ts";

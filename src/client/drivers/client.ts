@@ -9,7 +9,7 @@ import type {
   RateLimiterProvider,
   ReadWriteLockProvider,
   WeightedSemaphoreProvider,
-} from "../coordination/neutral.ts";
+} from "../coordination/interfaces.ts";
 import { RATE_LIMITER } from "../coordination/rate-limiter.ts";
 import { described } from "../kv/names.ts";
 import { BackendCounter } from "./counter.ts";

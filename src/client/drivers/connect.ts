@@ -2,8 +2,8 @@ import { QuorateError } from "../../errors.ts";
 import { type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
-import { messageOf } from "../kv/reason.ts";
-import { hasCode, Wait } from "../kv/wait.ts";
+import { messageOf } from "../context/error-message.ts";
+import { hasCode, Wait } from "../context/operation-context.ts";
 import { unavailable } from "./errors.ts";
 
 export { DEFAULT_TTL_MS } from "../session/session.ts";

@@ -1,7 +1,7 @@
 import { checkOptions } from "../../shared/arguments/check.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { wholeNumber } from "../coordination/counter.ts";
-import type { DistributedCounter } from "../coordination/neutral.ts";
+import type { DistributedCounter } from "../coordination/interfaces.ts";
 import { described } from "../kv/names.ts";
 import type { CounterDriver } from "./driver.ts";
 import { CALL } from "./option-rules.ts";

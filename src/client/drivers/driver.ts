@@ -7,9 +7,9 @@
  * be idempotent, and are also retried after `OUTCOME_UNKNOWN`.
  */
 import type { QuorateError } from "../../errors.ts";
-import type { Capabilities, ElectedLeader } from "../coordination/neutral.ts";
+import type { Wait } from "../context/operation-context.ts";
+import type { Capabilities, ElectedLeader } from "../coordination/interfaces.ts";
 import type { RateLimiterOptions } from "../coordination/rate-limiter.ts";
-import type { Wait } from "../kv/wait.ts";
 import type { Lease, LeaseTerms } from "./lease.ts";
 
 export interface ClaimRequest {

@@ -1,8 +1,8 @@
 /** Seeded runs with lost and slow requests, pauses and timeouts. For more seeds, set `QUORATE_SEEDS=start:count`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { HeldLock } from "../coordination/neutral.ts";
-import { hasCode } from "../kv/wait.ts";
+import { hasCode } from "../context/operation-context.ts";
+import type { HeldLock } from "../coordination/interfaces.ts";
 import { type FakeClient, type FakeOptions, FakeWorld, sleep, TTL_MS } from "./testing/fake-backend.ts";
 
 const [first = 1, count = 6] = (process.env.QUORATE_SEEDS ?? "1:6").split(":").map(Number);

@@ -1,6 +1,6 @@
 import type { CallOptions } from "../connection/store.ts";
 import { dispose, HoldState } from "../coordination/hold-state.ts";
-import type { HeldLock } from "../coordination/neutral.ts";
+import type { HeldLock } from "../coordination/interfaces.ts";
 import type { Granted } from "./acquisition.ts";
 import { holdChannels } from "./diagnostics.ts";
 import type { Lease } from "./lease.ts";

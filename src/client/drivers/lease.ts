@@ -1,6 +1,6 @@
 import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
-import { type Ending, Wait } from "../kv/wait.ts";
+import { type Ending, Wait } from "../context/operation-context.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import { Renewal, type Validity } from "../session/renewal.ts";
 import { leaseClosed, leaseLost } from "./errors.ts";

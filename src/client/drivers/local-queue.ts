@@ -1,4 +1,4 @@
-import type { Wait } from "../kv/wait.ts";
+import type { Wait } from "../context/operation-context.ts";
 
 /** In-process FIFO mutexes by key. A key uses memory only while it is taken. */
 export class LocalQueue {

@@ -2,7 +2,7 @@
 import { MISPLACED, required, rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
-import type { DistributedLockOptions, DistributedSemaphoreOptions } from "../coordination/neutral.ts";
+import type { DistributedLockOptions, DistributedSemaphoreOptions } from "../coordination/interfaces.ts";
 import { adviceForLockOptions } from "../coordination/option-rules.ts";
 import type { AcquireOptions } from "../coordination/semaphore.ts";
 

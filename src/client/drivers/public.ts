@@ -2,7 +2,7 @@
 export type { ErrorCode, KnownErrorCode } from "../../error-codes.ts";
 export { QuorateError } from "../../errors.ts";
 export type { CallOptions } from "../connection/store.ts";
-export type * from "../coordination/neutral.ts";
+export type * from "../coordination/interfaces.ts";
 export type { RateLimiterOptions } from "../coordination/rate-limiter.ts";
 export type { AcquireOptions } from "../coordination/semaphore.ts";
 export type { BackendOptions } from "./connect.ts";

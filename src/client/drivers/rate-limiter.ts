@@ -1,8 +1,8 @@
 import { checkOptions } from "../../shared/arguments/check.ts";
 import type { CallOptions } from "../connection/store.ts";
-import type { DistributedRateLimiter } from "../coordination/neutral.ts";
+import type { Wait } from "../context/operation-context.ts";
+import type { DistributedRateLimiter } from "../coordination/interfaces.ts";
 import { described } from "../kv/names.ts";
-import type { Wait } from "../kv/wait.ts";
 import type { RateLimiterDriver } from "./driver.ts";
 import { CALL } from "./option-rules.ts";
 import { bounded, type Runtime } from "./runtime.ts";

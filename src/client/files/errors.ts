@@ -1,7 +1,7 @@
 /** The errors of a file set. */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { messageOf } from "../kv/reason.ts";
+import { messageOf } from "../context/error-message.ts";
 import type { FileStorage } from "./storage.ts";
 
 export function conflict(what: string, expected: number, found: number): QuorateError {

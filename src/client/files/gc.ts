@@ -5,8 +5,8 @@
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { Compare, KeyValue, RequestOp } from "../../shared/wire/kv.ts";
+import type { Wait } from "../context/operation-context.ts";
 import { comparison, deleteOp, isAbsent, putOp } from "../kv/requests.ts";
-import type { Wait } from "../kv/wait.ts";
 import { BATCH_KEYS, type Catalog } from "./catalog.ts";
 import { isFolder, LIVE, objectOf, unreferencedAt, unreferencedSince } from "./layout.ts";
 import type { FileStorage, StoredObject } from "./storage.ts";

@@ -1,8 +1,8 @@
 /** Reads the contents of one file version. Every block is verified before it is yielded. */
 
 import { QuorateError } from "../../errors.ts";
-import { messageOf } from "../kv/reason.ts";
-import { hasCode, type Wait } from "../kv/wait.ts";
+import { messageOf } from "../context/error-message.ts";
+import { hasCode, type Wait } from "../context/operation-context.ts";
 import {
   BLOCK_BYTES,
   ByteBuffer,

@@ -2,8 +2,8 @@
 
 import type { Clock } from "../../environment.ts";
 import { badValue, checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
+import { Wait } from "../context/operation-context.ts";
 import { text } from "../kv/codec.ts";
-import { Wait } from "../kv/wait.ts";
 import { ByteBuffer } from "./blocks.ts";
 import { infoOf } from "./layout.ts";
 import { READ } from "./option-rules.ts";

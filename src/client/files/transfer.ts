@@ -1,6 +1,6 @@
 /** Calls to storages. They end with the caller's `Wait`, even if a storage or a source ignores its signal. */
 
-import type { Wait } from "../kv/wait.ts";
+import type { Wait } from "../context/operation-context.ts";
 import { storageError } from "./errors.ts";
 import type { FileStorage, StorageWrite } from "./storage.ts";
 

@@ -8,11 +8,11 @@
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { Compare } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
+import { Wait } from "../context/operation-context.ts";
 import { comparison, putOp } from "../kv/requests.ts";
-import { Wait } from "../kv/wait.ts";
 import type { Session } from "../session/session.ts";
 import { ByteBuffer, blockCount, checksumOf, hexOf, inBlocks, MAX_FILE_BYTES, sha256 } from "./blocks.ts";
-import { borrowingStorages } from "./borrowing.ts";
+import { borrowingStorages } from "./buffer-reuse.ts";
 import { assertLocksHeld, type Catalog, type Snapshot } from "./catalog.ts";
 import { uploadExpired } from "./errors.ts";
 import { type FileRecord, type FileVersion, MAX_INLINE_DIGESTS, randomId, sumsOf, UPLOADING } from "./layout.ts";

@@ -1,7 +1,7 @@
 /** Checks every copy of every file, and repairs bad copies. */
 
-import { messageOf } from "../kv/reason.ts";
-import type { Wait } from "../kv/wait.ts";
+import { messageOf } from "../context/error-message.ts";
+import type { Wait } from "../context/operation-context.ts";
 import { inBlocks } from "./blocks.ts";
 import type { Catalog } from "./catalog.ts";
 import { sumsOf } from "./layout.ts";

@@ -17,12 +17,12 @@ import * as is from "../../shared/arguments/rules.ts";
 import { type ByteString, type KeyValue, SortOrder, SortTarget } from "../../shared/wire/kv.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
+import { Wait } from "../context/operation-context.ts";
 import { Entry, type Reading } from "./entry.ts";
 import { closedCache } from "./errors.ts";
-import { applyEvent, follow, type KeyRange } from "./follow.ts";
 import { type Key, keyIn } from "./key-range.ts";
+import { applyEvent, follow, type KeyRange } from "./list-and-watch.ts";
 import { getOp, rangeAt } from "./requests.ts";
-import { Wait } from "./wait.ts";
 
 /**
  * A local copy of a key range, updated by a watch. It is always a consistent snapshot at `revision`, but may be stale.

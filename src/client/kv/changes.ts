@@ -3,9 +3,9 @@
 import type { WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
+import { isRetryable, Wait } from "../context/operation-context.ts";
 import { Change, type Reading } from "./entry.ts";
-import { closedSince, type KeyRange } from "./follow.ts";
-import { isRetryable, Wait } from "./wait.ts";
+import { closedSince, type KeyRange } from "./list-and-watch.ts";
 
 /** Options for `Kv.watch`. */
 export interface WatchOptions extends Pick<CallOptions, "signal"> {

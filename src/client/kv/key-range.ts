@@ -3,7 +3,7 @@
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { byteStringOf, type Encoded } from "./codec.ts";
-import type { KeyRange } from "./follow.ts";
+import type { KeyRange } from "./list-and-watch.ts";
 import { NO_END, prefixEnd, prefixRange } from "./requests.ts";
 
 /** A key, as bytes or a string. Strings are stored as UTF-8. */

@@ -6,8 +6,8 @@ import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import { type MemoryClient, MemoryWorld } from "../connection/testing/memory-world.ts";
 import { bytes, json, type Schema } from "./codec.ts";
 import { get, getAll, put, remove } from "./conditions.ts";
-import { follow } from "./follow.ts";
 import { Kv } from "./kv.ts";
+import { follow } from "./list-and-watch.ts";
 
 function connected(): { readonly world: MemoryWorld; readonly kv: Kv } & MemoryClient {
   const world = new MemoryWorld();

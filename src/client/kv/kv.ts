@@ -9,7 +9,7 @@
  *            ├─ pages.ts  changes.ts                 ranges, watches
  *            ├─ txn-builder.ts  conditions.ts        if … then … else
  *            ├─ transaction.ts                       read, decide, write: optimistic
- *            └─ cache.ts  follow.ts                  a local map kept fresh
+ *            └─ cache.ts  list-and-watch.ts                  a local map kept fresh
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";

@@ -4,10 +4,10 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { SortOrder } from "../../shared/wire/kv.ts";
 import type { ReadOptions, Store } from "../connection/store.ts";
+import { hasCode, Wait } from "../context/operation-context.ts";
 import { Entry, type Reading } from "./entry.ts";
-import type { KeyRange } from "./follow.ts";
+import type { KeyRange } from "./list-and-watch.ts";
 import { rangeRequest } from "./requests.ts";
-import { hasCode, Wait } from "./wait.ts";
 
 /** Options for `Kv.range`. */
 export interface RangeOptions extends ReadOptions {

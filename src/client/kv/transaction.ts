@@ -20,14 +20,14 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, Compare, KeyValue, LeaseId, RangeResult, RequestOp } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Reply } from "../connection/store.ts";
+import { hasCode, Wait } from "../context/operation-context.ts";
 import { encodeWith } from "./codec.ts";
 import { LEASE, leaseIdOf, type Scope } from "./conditions.ts";
 import { Entry } from "./entry.ts";
 import { conflict } from "./errors.ts";
-import type { KeyRange } from "./follow.ts";
 import { isWithin, type Key, type Keys, keyIn, keysIn } from "./key-range.ts";
+import type { KeyRange } from "./list-and-watch.ts";
 import { comparison, deleteOp, putOp, rangeRequest } from "./requests.ts";
-import { hasCode, Wait } from "./wait.ts";
 
 /** Options for `Kv.transaction`. */
 export interface TransactionOptions extends CallOptions {

@@ -5,7 +5,7 @@
 
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import type { Store } from "../connection/store.ts";
-import { Wait, type WaitOptions } from "../kv/wait.ts";
+import { Wait, type WaitOptions } from "../context/operation-context.ts";
 
 /** Longer than a leader election. */
 const WARN_AFTER_MS = 5_000;

@@ -1,6 +1,6 @@
 import type { QuorateError } from "../../errors.ts";
-import { Handlers } from "../kv/handlers.ts";
-import type { Ending } from "../kv/wait.ts";
+import { Handlers } from "../context/listeners.ts";
+import type { Ending } from "../context/operation-context.ts";
 
 /** Ends once, with a reason, and notifies its listeners. Much cheaper than an `AbortController`. */
 export class Lifetime implements Ending {

@@ -16,7 +16,7 @@
  * Does not promise: that what a paused process had already sent arrives in time. That is what fences are for
  * (`client/coordination/guard.ts`; Kleppmann 2016; Jepsen, etcd 3.4.3). A clock that runs more than two percent slower than the store's.
  *
- * Keys: `session/<lease>` only after a write's outcome was unknown, see `settled-writes.ts`.
+ * Keys: `session/<lease>` only after a write's outcome was unknown, see `exactly-once-writer.ts`.
  */
 
 import type { Clock } from "../../environment.ts";
@@ -26,11 +26,11 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import { tell } from "../connection/diagnostics.ts";
 import type { CallOptions, LeaseGrant, Store } from "../connection/store.ts";
-import { hasCode, Wait } from "../kv/wait.ts";
+import { hasCode, Wait } from "../context/operation-context.ts";
 import { closedError, lost, notOpened } from "./errors.ts";
+import { type Leaseholder, SettledWrites } from "./exactly-once-writer.ts";
 import { Lifetime } from "./lifetime.ts";
 import { Renewal, type Validity } from "./renewal.ts";
-import { type Leaseholder, SettledWrites } from "./settled-writes.ts";
 
 /** Options for opening a session. */
 export interface SessionOptions {

@@ -5,7 +5,7 @@
  */
 
 import type { CallOptions, Store } from "../connection/store.ts";
-import { Wait } from "../kv/wait.ts";
+import { Wait } from "../context/operation-context.ts";
 import { closedSharing } from "./errors.ts";
 import { REVOKE_TIMEOUT_MS, Session, type SessionOptions, type SessionSource } from "./session.ts";
 

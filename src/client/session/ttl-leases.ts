@@ -1,6 +1,6 @@
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import type { Store } from "../connection/store.ts";
-import { hasCode, type Wait } from "../kv/wait.ts";
+import { hasCode, type Wait } from "../context/operation-context.ts";
 import { SharedState } from "./shared-state.ts";
 
 const GRANT_ATTEMPTS = 3;

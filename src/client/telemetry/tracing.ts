@@ -8,7 +8,7 @@ import type {
   TextMapGetter,
   TextMapSetter,
 } from "@opentelemetry/api";
-import { messageOf } from "../kv/reason.ts";
+import { messageOf } from "../context/error-message.ts";
 import { type Destination, destinationAttributes, errorType } from "./attributes.ts";
 import { EMPTY_CONTEXT, guarded, registry, runIn, SCOPE, spanOf, withSpan } from "./registry.ts";
 

@@ -1,4 +1,4 @@
-import type { Ending } from "../kv/wait.ts";
+import type { Ending } from "../context/operation-context.ts";
 import { closedTransactions } from "./errors.ts";
 
 /** Ends all waiting when this is closed. */

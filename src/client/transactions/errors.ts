@@ -1,5 +1,5 @@
 /**
- * Errors of transactions over several participants, beside those of participants, of the store and of `client/kv/wait.ts`.
+ * Errors of transactions over several participants, beside those of participants, of the store and of `client/context/operation-context.ts`.
  *
  * - `TRANSACTION_ABORTED`: nothing was changed anywhere. `cause` says why: what the work threw, what a participant said
  *   when it refused, `TIMEOUT`, `ABORTED`. Retryable if that is.

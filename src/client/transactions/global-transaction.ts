@@ -8,16 +8,16 @@
 import type { QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { Store } from "../connection/store.ts";
+import { hasCode, type Wait } from "../context/operation-context.ts";
 import { Kv } from "../kv/kv.ts";
-import { hasCode, type Wait } from "../kv/wait.ts";
 import { partiallyCommitted, transactionOver } from "./errors.ts";
 import { handleOf } from "./handle.ts";
+import { WorkCalls } from "./in-flight-calls.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "./isolation.ts";
 import { participantName, validParticipant } from "./names.ts";
 import type { Branch, Participant, TransactionName } from "./participant.ts";
 import type { StoreParticipant } from "./store/store-participant.ts";
 import { TransactionKv, type TransactionKvOptions } from "./store/transaction-kv.ts";
-import { WorkCalls } from "./work-calls.ts";
 
 /** A branch that begins, or has begun. */
 export interface Begun {

@@ -6,8 +6,8 @@ import { mariadb } from "./databases/mariadb/mariadb.ts";
 import { postgres } from "./databases/postgres/postgres.ts";
 import { handleOf } from "./handle.ts";
 import { httpParticipant } from "./http/http-participant.ts";
+import { WorkCalls } from "./in-flight-calls.ts";
 import type { Branch, Participant } from "./participant.ts";
-import { WorkCalls } from "./work-calls.ts";
 
 type Handle = Record<PropertyKey, ((...given: unknown[]) => Promise<unknown>) | undefined>;
 

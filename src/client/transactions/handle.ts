@@ -7,8 +7,8 @@
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
+import type { WorkCalls } from "./in-flight-calls.ts";
 import type { Branch, Participant } from "./participant.ts";
-import type { WorkCalls } from "./work-calls.ts";
 
 type Method = (...given: unknown[]) => Promise<unknown>;
 type Callback = (error: unknown) => unknown;

@@ -6,7 +6,7 @@
  *                        └─ write: made only while the key is still the one that was created at the fence
  *
  * Promises: one owner at a time; fences grow; nothing that a former owner writes through its ownership is made after
- * another has claimed. Outcomes of claims and writes are known as long as the session lives (`client/session/combiner.ts`).
+ * another has claimed. Outcomes of claims and writes are known as long as the session lives (`client/session/txn-batcher.ts`).
  *
  * Does not promise: that a former owner has stopped to do other things. It is told by `signal`, before another can claim.
  */
@@ -15,9 +15,9 @@ import type { ByteString, Compare, RequestOp } from "../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { deleteOp, isAbsent, isCreatedAt, putOp } from "../kv/requests.ts";
 import { clusterWait } from "../session/cluster-wait.ts";
-import { Combiner, type Stepped } from "../session/combiner.ts";
 import { outcomeUnknown } from "../session/errors.ts";
 import type { Session, SessionSource } from "../session/session.ts";
+import { Combiner, type Stepped } from "../session/txn-batcher.ts";
 
 /** A write and its conditions: created at, modified at, absent. */
 export interface Guarded {

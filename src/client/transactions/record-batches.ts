@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../environment.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { Wait } from "../kv/wait.ts";
+import { Wait } from "../context/operation-context.ts";
 import type { TransactionName } from "./participant.ts";
 
 /** The arguments of `TransactionRecords.replace`. */

@@ -20,11 +20,11 @@ import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { tell } from "../connection/diagnostics.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
-import { hasCode, Wait } from "../kv/wait.ts";
+import { hasCode, Wait } from "../context/operation-context.ts";
 import type { SessionSource } from "../session/session.ts";
 import { Closing } from "./closing.ts";
-import { Archive } from "./coordinator/archive.ts";
 import { type Attempt, type Commit, twoPhaseAttempt } from "./coordinator/attempt.ts";
+import { Realm } from "./coordinator/coordinator-id.ts";
 import {
   Operations,
   oldestFirst,
@@ -32,8 +32,8 @@ import {
   type ResolveOptions,
   type TransactionView,
 } from "./coordinator/operations.ts";
-import { failedParty, type Party, partyOf } from "./coordinator/party.ts";
-import { Realm } from "./coordinator/realm.ts";
+import { Archive } from "./coordinator/outcome-log.ts";
+import { failedParty, type Party, partyOf } from "./coordinator/participant-adapter.ts";
 import { type Recovered, Recovery } from "./coordinator/recovery.ts";
 import { Slots } from "./coordinator/slots.ts";
 import type { Ending } from "./coordinator/two-phase-run.ts";

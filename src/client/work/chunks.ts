@@ -9,12 +9,12 @@
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp } from "../../shared/wire/kv.ts";
+import type { Wait } from "../context/operation-context.ts";
 import { malformed } from "../kv/errors.ts";
 import { isCreatedAt, prefixEnd, rangeRequest } from "../kv/requests.ts";
-import type { Wait } from "../kv/wait.ts";
-import { MOST_OPS } from "../session/combiner.ts";
+import type { Settled } from "../session/exactly-once-writer.ts";
 import type { Session } from "../session/session.ts";
-import type { Settled } from "../session/settled-writes.ts";
+import { MOST_OPS } from "../session/txn-batcher.ts";
 
 /** Payloads up to this are stored with the message; bytes. */
 const LARGEST_WHOLE = 64 * 1_024;

@@ -1,6 +1,6 @@
 /** Errors of queues and topics. `docs/errors.md` describes the codes. */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { hasCode } from "../kv/wait.ts";
+import { hasCode } from "../context/operation-context.ts";
 
 /** Whether a failed settlement means that the message is either settled or will be redelivered. */
 export function endsDelivery(error: unknown): boolean {

@@ -1,6 +1,6 @@
 import type { EngineFactory, Genesis, Position } from "./engine.ts";
+import type { EnginePeek } from "./inspect.ts";
 import type { Membership } from "./membership.ts";
-import type { EnginePeek } from "./peek.ts";
 
 /**
  * For offline repair: a lower bound of the epoch whose leader each entry of a stored log was last accepted from, or

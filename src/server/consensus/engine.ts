@@ -72,7 +72,7 @@ export interface EngineOptions {
   readonly priority: number;
   /**
    * How long the commit index, and entries that no quorum needs, may be withheld from a peer on which no client waits
-   * (parts/pacing.ts). Default: 0.
+   * (common/pacing.ts). Default: 0.
    */
   readonly commitNoticeMs?: number;
   /**

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { engines } from "./engines.ts";
 import { Cluster } from "./testing/cluster.ts";
-import { ofType, Solo } from "./testing/solo.ts";
+import { ofType, Solo } from "./testing/raft-harness.ts";
 
 for (const [name, kind] of engines) {
   describe(`round trips of a follower's read (${name})`, () => {

@@ -7,11 +7,11 @@
 import type { Environment, Scheduled } from "../../environment.ts";
 import type { PeerTransport } from "../peers/links.ts";
 import { readBootstrapId, writeBootstrapId } from "../persistence/bootstrap-id-file.ts";
-import type { Replica } from "../replica/face.ts";
+import type { Replica } from "../replica/interface.ts";
 import { type BootstrapProposal, ownCommand } from "../state-machine/command.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
-import { surveyPeers } from "./inquiries.ts";
 import type { MemberAttributes } from "./publish.ts";
+import { surveyPeers } from "./query-peers.ts";
 import { execute, linearize } from "./service-context.ts";
 
 const RETRY_MS = 2_000;

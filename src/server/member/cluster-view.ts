@@ -4,7 +4,7 @@
  */
 import type { MemberId } from "../../environment.ts";
 import type { ResponseHeader } from "../../shared/wire/kv.ts";
-import type { Replica } from "../replica/face.ts";
+import type { Replica } from "../replica/interface.ts";
 
 export class ClusterView {
   readonly #replica: Replica;

@@ -1,7 +1,7 @@
 /** How many clients a port may take, so that the member itself never runs out of file descriptors. */
 import { readFileSync } from "node:fs";
 import type { Environment } from "../../environment.ts";
-import { onceAMinute } from "../../shared/node/once-a-minute.ts";
+import { onceAMinute } from "../../shared/node/throttle.ts";
 
 /** Of one port, however many descriptors there are. */
 const MOST_CONNECTIONS = 10_000;

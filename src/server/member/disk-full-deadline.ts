@@ -1,6 +1,6 @@
 /** Limits how long a member that is starting waits for disk space. It cannot lead or read before its first write. */
 import type { Clock, Scheduled } from "../../environment.ts";
-import { diskFull } from "../persistence/fault.ts";
+import { diskFull } from "../persistence/errors.ts";
 
 /** Long enough for the member to delete the files that it keeps only for speed. */
 const GRACE_MS = 5_000;

@@ -17,7 +17,7 @@ import { Maintenance } from "../../shared/wire/gen/etcdserverpb/maintenance_pb.t
 import { Watch } from "../../shared/wire/gen/etcdserverpb/watch_pb.ts";
 import { Election } from "../../shared/wire/gen/v3electionpb/election_pb.ts";
 import { Lock } from "../../shared/wire/gen/v3lockpb/lock_pb.ts";
-import type { Method } from "./front-door.ts";
+import type { Method } from "./grpc-listener.ts";
 import { HttpCall, type HttpCallContext } from "./http-call.ts";
 
 // Built on first use: the package decodes protobuf descriptors only when they are read.

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { type HandClient, prefixed, requestFields } from "../../shared/grpc/testing/hand-client.ts";
-import { TestDoor } from "../../shared/grpc/testing/test-door.ts";
+import { type HandClient, prefixed, requestFields } from "../../shared/grpc/testing/raw-client.ts";
+import { TestDoor } from "../../shared/grpc/testing/test-server.ts";
 import { gunzip } from "../../shared/node/gunzip.ts";
 
 const LIMIT = 1_000;

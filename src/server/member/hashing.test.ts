@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { encodeCommand } from "../state-machine/command.ts";
 import { Keyspace, type KeyspaceImage } from "../state-machine/keyspace.ts";
-import type { Call } from "./front-door.ts";
+import type { Call } from "./grpc-listener.ts";
 import { Hashing } from "./hashing.ts";
 
 /** Counts who reads it. */

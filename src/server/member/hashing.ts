@@ -4,9 +4,9 @@
  */
 import type { Clock } from "../../environment.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
-import type { Replica } from "../replica/face.ts";
+import type { Replica } from "../replica/interface.ts";
 import type { KeyspaceHash } from "../state-machine/keyspace.ts";
-import type { Call } from "./front-door.ts";
+import type { Call } from "./grpc-listener.ts";
 
 /** What etcd reports for an empty store. The CRC of no records is 0, which protobuf and JSON responses would omit. */
 const EMPTY_HASH = 1_084_519_789;

@@ -4,7 +4,7 @@
 
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { RangeRequest } from "../../shared/wire/kv.ts";
-import type { Replica } from "../replica/face.ts";
+import type { Replica } from "../replica/interface.ts";
 import { AlarmType } from "../state-machine/alarms.ts";
 import type { ClusterView } from "./cluster-view.ts";
 

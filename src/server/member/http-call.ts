@@ -6,10 +6,10 @@ import { type FairQueue, Flow, type Piece } from "../../shared/grpc/fair-queue.t
 import type { HttpExchange } from "../../shared/grpc/http-exchange.ts";
 import type { ResponseHeader, ResponseOp } from "../../shared/wire/kv.ts";
 import { encodeTxnResponse } from "../../shared/wire/kv-codec.ts";
-import type { BidiCall, CallPeer, Method } from "./front-door.ts";
 import { errorJson, HTTP_STATUS, streamErrorLine } from "./gateway-errors.ts";
 import { GatewayRequest } from "./gateway-request.ts";
 import { GatewayResponse, type JsonDocument } from "./gateway-response.ts";
+import type { BidiCall, CallPeer, Method } from "./grpc-listener.ts";
 import type { KvEncoder } from "./kv-encoder.ts";
 import { heldBytesOf, kvJsonParts } from "./kv-json.ts";
 import { jsonParts, messageOf } from "./message-json.ts";

@@ -8,7 +8,7 @@ import type { Readable, Writable } from "node:stream";
 import { buffer, text } from "node:stream/consumers";
 import { describe, test } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { prefixed } from "../../shared/grpc/testing/hand-client.ts";
+import { prefixed } from "../../shared/grpc/testing/raw-client.ts";
 import { decodeRangeResponse, encodeRangeRequest } from "../../shared/wire/kv-codec.ts";
 import { rangeRequest } from "../../shared/wire/range-request.ts";
 import { encodeCommand } from "../state-machine/command.ts";

@@ -20,7 +20,7 @@ import {
   refuseIfBootstrapped,
 } from "./bootstrap.ts";
 import { chooseEngine, engineWord, readEngineWord, refuseOtherEngine } from "./choose-engine.ts";
-import { askOthers, otherUrls } from "./inquiries.ts";
+import { askOthers, otherUrls } from "./query-peers.ts";
 
 export interface IdentifyOptions {
   readonly name: string;

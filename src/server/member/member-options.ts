@@ -1,6 +1,6 @@
 /** Startup configuration of a member. */
 import type { Logger } from "../../environment.ts";
-import type { AutoCompaction } from "../replica/housekeeping.ts";
+import type { AutoCompaction } from "../replica/compactor.ts";
 import type { InitialMember } from "./bootstrap.ts";
 
 /** Of the groups that a data directory could hold, the one with the keys. */

@@ -7,20 +7,20 @@ import { crc32 as zlibCrc32 } from "node:zlib";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { blockingDisk } from "../../shared/node/disk.ts";
-import { diskRoom } from "../../shared/node/disk-room.ts";
+import { diskRoom } from "../../shared/node/disk-capacity.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
+import { stayAlive } from "../../shared/node/hold-process.ts";
 import { nullLogger } from "../../shared/node/logger.ts";
-import { stayAlive } from "../../shared/node/stay-alive.ts";
 import { engines } from "../consensus/engines.ts";
 import { crc32 } from "../peers/checksum.ts";
 import { assemble, type MemberParts, type RunningMember } from "./assemble.ts";
-import { openEncryptions } from "./encryptions.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { tuningForRoom } from "./member-tuning.ts";
 import { fitTuning } from "./memory-budget.ts";
 import { type MemoryLimits, memoryLimits } from "./memory-limit.ts";
 import { startServer } from "./server.ts";
 import { MEMBER } from "./thread/option-checks.ts";
+import { openEncryptions } from "./tls/contexts.ts";
 
 /** Below this many bytes, a call into zlib costs more than it saves (measured: 50 against 17 ns at 20 bytes). */
 const ZLIB_FROM_BYTES = 200;

@@ -11,7 +11,7 @@ import {
 } from "@bufbuild/protobuf";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
-import type { Answer, Call, Method } from "./front-door.ts";
+import type { Answer, Call, Method } from "./grpc-listener.ts";
 
 /** @throws QuorateError if the bytes are no such message. */
 export function decodeMessage<D extends DescMessage>(schema: D, bytes: Uint8Array): MessageShape<D> {

@@ -3,34 +3,34 @@
  */
 import type { Environment } from "../../environment.ts";
 import { nullLogger } from "../../shared/node/logger.ts";
-import type { Replica } from "../replica/face.ts";
+import type { Replica } from "../replica/interface.ts";
 import { DEFAULT_MAX_TXN_OPS } from "../state-machine/check.ts";
 import { Access } from "./access/access.ts";
 import { Audit } from "./access/audit.ts";
 import { AuditFile } from "./access/audit-file.ts";
 import { CatchUp } from "./access/catch-up.ts";
 import { ClusterView } from "./cluster-view.ts";
-import type { Method } from "./front-door.ts";
-import { Gate } from "./gate.ts";
-import type { PeerReport } from "./inquiries.ts";
+import type { Method } from "./grpc-listener.ts";
+import { Gate } from "./interceptor.ts";
 import type { MemberOptions } from "./member-options.ts";
+import type { PeerReport } from "./query-peers.ts";
+import { SpaceGuard } from "./quota.ts";
 import { createServerMetrics, type ServerMetrics } from "./server-metrics.ts";
 import type { ServiceContext, ServiceLimits } from "./service-context.ts";
 import { authMethods } from "./services/auth.ts";
 import { backupMethods } from "./services/backup.ts";
 import { clusterMethods } from "./services/cluster.ts";
+import { methodsNotYet } from "./services/downgrade.ts";
 import { electionMethods } from "./services/election.ts";
 import { healthMethods } from "./services/health.ts";
 import { kvMethods } from "./services/kv.ts";
 import { leaseMethods } from "./services/lease.ts";
 import { lockMethods } from "./services/lock.ts";
 import { maintenanceMethods } from "./services/maintenance.ts";
-import { methodsNotYet } from "./services/not-yet.ts";
 import type { SnapshotOptions } from "./services/snapshot.ts";
 import { watchMethods } from "./services/watch.ts";
 import type { WatchPacer } from "./services/watch-pacer.ts";
 import { logSlowRequests } from "./slow-requests.ts";
-import { SpaceGuard } from "./space-guard.ts";
 
 /** What the services of one member are told. */
 export interface MethodOptions extends SnapshotOptions {

@@ -3,7 +3,7 @@
  * as not started. Repeated until it worked, and again when the addresses were changed at a restart.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
-import type { Replica } from "../replica/face.ts";
+import type { Replica } from "../replica/interface.ts";
 import { type BootstrapProposal, ownCommand } from "../state-machine/command.ts";
 
 const AGAIN_MS = 500;

@@ -3,13 +3,13 @@ import type { Environment, Random } from "../../environment.ts";
 import type { Position } from "../consensus/engine.ts";
 import type { EngineKind } from "../consensus/engines.ts";
 import { emptyMembership } from "../consensus/membership.ts";
-import { diskFull } from "../persistence/fault.ts";
+import { diskFull } from "../persistence/errors.ts";
 import { openStorage, type StorageOptions } from "../persistence/open-storage.ts";
 import type { Storage } from "../persistence/storage.ts";
 import { withSecret } from "../state-machine/auth/change.ts";
-import type { ImageState } from "../state-machine/image.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import type { Member, MemberRegistry } from "../state-machine/members.ts";
+import type { ImageState } from "../state-machine/snapshot-writer.ts";
 import { GROUP } from "./member-options.ts";
 
 const CHUNK_BYTES = 1 << 20;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { ClusterView } from "./cluster-view.ts";
-import type { Call } from "./front-door.ts";
+import type { Call } from "./grpc-listener.ts";
 import { readyChecks } from "./health-checks.ts";
 import { createServerMetrics, type ServerMetrics } from "./server-metrics.ts";
 import { type Harness, withServer } from "./testing/harness.ts";

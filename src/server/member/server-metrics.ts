@@ -1,6 +1,6 @@
 /** A member's metrics, with etcd's names, labels and buckets, so that etcd's dashboards and alerts work. */
 import type { Clock } from "../../environment.ts";
-import type { Replica } from "../replica/face.ts";
+import type { Replica } from "../replica/interface.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import type { CheckObserver } from "./health-checks.ts";
 import { addCallMetrics, type MeterFactory } from "./metric-families/calls.ts";

@@ -10,10 +10,10 @@
 import type { Address, Environment } from "../../environment.ts";
 import type { Encryption } from "../../shared/node/encryption.ts";
 import { amongListeners } from "../../shared/wire/urls.ts";
-import type { Replica } from "../replica/face.ts";
+import type { Replica } from "../replica/interface.ts";
 import { connectionsFor, descriptorLimit, turnedAway } from "./connection-limit.ts";
-import { type FrontDoor, type Method, openFrontDoor } from "./front-door.ts";
 import { Gateway } from "./gateway.ts";
+import { type FrontDoor, type Method, openFrontDoor } from "./grpc-listener.ts";
 import { createHttpFront, type HttpFront } from "./http.ts";
 import { HttpAccess } from "./http-access.ts";
 import { type ListenerPlan, planListeners } from "./listeners.ts";

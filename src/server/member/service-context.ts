@@ -3,7 +3,7 @@
  */
 import type { Clock, Random } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
-import type { ProposeOptions, Replica } from "../replica/face.ts";
+import type { ProposeOptions, Replica } from "../replica/interface.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
 import type { Access } from "./access/access.ts";
 import type { Audit } from "./access/audit.ts";

@@ -1,6 +1,6 @@
 /** `--warning-unary-request-duration`: logs slow requests, without their keys, values or passwords. */
 import type { Clock, Logger } from "../../environment.ts";
-import type { Method } from "./front-door.ts";
+import type { Method } from "./grpc-listener.ts";
 
 /** These wait for other clients, so their duration says nothing about the member. */
 const BLOCKING: ReadonlySet<string> = new Set(["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"]);

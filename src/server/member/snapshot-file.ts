@@ -1,8 +1,8 @@
 /** The file that Maintenance.Snapshot streams: header, keyspace image, padding, SHA-256. See docs/internals/backup.md. */
 import { createHash, randomBytes } from "node:crypto";
 import { withSecret } from "../state-machine/auth/change.ts";
-import type { ImageState } from "../state-machine/image.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
+import type { ImageState } from "../state-machine/snapshot-writer.ts";
 import { ETCD_CLUSTER_VERSION, QUORATE_VERSION } from "./version.ts";
 
 /** etcd's clients accept a download only if it is a multiple of this size, plus the digest. The header fills one sector. */

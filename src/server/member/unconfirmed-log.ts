@@ -4,7 +4,7 @@
  */
 import type { Clock } from "../../environment.ts";
 import type { GroupStorage } from "../persistence/storage.ts";
-import type { Replica } from "../replica/face.ts";
+import type { Replica } from "../replica/interface.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import { replayLog } from "./read-data-directory.ts";
 

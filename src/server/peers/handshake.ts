@@ -44,7 +44,7 @@ export const AnswerCode = {
   sameMember: 4,
   /** As many members as allowed are connected that are not (yet) in the member list. */
   tooManyUnknown: 5,
-  /** Not a peer but somebody who asks which cluster this is: a description follows (`inquiry.ts`). */
+  /** Not a peer but somebody who asks which cluster this is: a description follows (`cluster-query.ts`). */
   described: 6,
   /** Who says hello was removed from the cluster, for good. */
   removed: 7,

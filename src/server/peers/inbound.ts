@@ -6,6 +6,7 @@
  *         |_ refused _/           a refused one stays until the peer has read why and closes, or time is up
  */
 import type { Connection, GroupId, MemberId, Scheduled } from "../../environment.ts";
+import { encodeDescribed, isInquiry } from "./cluster-query.ts";
 import type { TransportContext } from "./context.ts";
 import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING, PONG } from "./frame.ts";
 import {
@@ -20,7 +21,6 @@ import {
   idText,
   refusal,
 } from "./handshake.ts";
-import { encodeDescribed, isInquiry } from "./inquiry.ts";
 import type { FrameKind } from "./transport.ts";
 
 /** Bytes of unread signs of life above which no more are sent: the peer does not read. */

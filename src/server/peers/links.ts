@@ -14,11 +14,11 @@
 import type { Address, Connection, Environment, Listener, MemberId, Scheduled } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { addressText, amongListeners } from "../../shared/wire/urls.ts";
+import { Inbounds, type InboundsEvents } from "./acceptor.ts";
 import { type Checksum, crc32 } from "./checksum.ts";
 import type { LinkTraffic, TransportContext } from "./context.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 import { idText } from "./handshake.ts";
-import { Inbounds, type InboundsEvents } from "./inbounds.ts";
 import { type TransportLimits, transportLimits } from "./limits.ts";
 import { Link, type LinkEvents } from "./link.ts";
 import type { FrameKind, LinkStatus, Peer, Transport, TransportEvents, TransportIdentity } from "./transport.ts";

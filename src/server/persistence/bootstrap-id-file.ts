@@ -4,7 +4,7 @@
  */
 import type { Disk } from "../../environment.ts";
 import { checksum } from "./checksum.ts";
-import { isMissing } from "./fault.ts";
+import { isMissing } from "./errors.ts";
 import { readWhole } from "./whole-file.ts";
 
 const NAME = "bootstrap-id";

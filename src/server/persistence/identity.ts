@@ -4,7 +4,7 @@
  */
 import type { Disk } from "../../environment.ts";
 import { checksum } from "./checksum.ts";
-import { isDenied, isMissing, isNoDirectory, wrongDirectory } from "./fault.ts";
+import { isDenied, isMissing, isNoDirectory, wrongDirectory } from "./errors.ts";
 import type { StorageIdentity } from "./storage.ts";
 import { readWhole } from "./whole-file.ts";
 

@@ -1,7 +1,7 @@
 /** Opening a data directory: whose it is, what it holds, and what may be believed of it. */
 import type { Clock, Disk, GroupId, Logger, Random } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
-import { asError, corrupt, isDenied, isTaken, repairAdvice, wrongDirectory } from "./fault.ts";
+import { asError, corrupt, isDenied, isTaken, repairAdvice, wrongDirectory } from "./errors.ts";
 import { GroupLog } from "./group-log.ts";
 import { LogGroup } from "./group-storage.ts";
 import {
@@ -12,9 +12,9 @@ import {
   sameIdentity,
   writeIdentityFile,
 } from "./identity.ts";
-import { reaffirm } from "./reaffirm.ts";
 import { type RecoveredGroup, type RecoveredLog, recoverLog } from "./recover.ts";
 import { defaultReusePolicy, type ReusePolicy, removeRecycled } from "./recycled-segments.ts";
+import { reaffirm } from "./resync-tail.ts";
 import { sequenceOf } from "./segment.ts";
 import { setAside, setCopyAside } from "./set-aside.ts";
 import { Snapshots } from "./snapshots.ts";

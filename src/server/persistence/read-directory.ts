@@ -3,7 +3,7 @@
  * is left out, and said; what nobody may have been told is durable is given out, too.
  */
 import type { Disk, GroupId } from "../../environment.ts";
-import { asError, isTaken, wrongDirectory } from "./fault.ts";
+import { asError, isTaken, wrongDirectory } from "./errors.ts";
 import { identityName, readIdentityFile } from "./identity.ts";
 import { logName, type StorageEnvironment, snapshotsName } from "./open-storage.ts";
 import { recoverLog } from "./recover.ts";

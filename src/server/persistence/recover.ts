@@ -2,9 +2,9 @@
 
 import type { Disk, GroupId } from "../../environment.ts";
 import type { Entry, Position, SnapshotMeta } from "../consensus/engine.ts";
-import { corrupt, repairAdvice } from "./fault.ts";
+import { corrupt, repairAdvice } from "./errors.ts";
 import { GroupLog } from "./group-log.ts";
-import { decide, type GroupEvidence, type LogEnd } from "./recovery.ts";
+import { decide, type GroupEvidence, type LogEnd } from "./recovery-policy.ts";
 import { type GroupReplay, type Replay, type ReplayedSegment, replay, type SegmentFile } from "./replay.ts";
 import { salvageStates } from "./salvage/states.ts";
 import { decodeSegmentHeader, segmentHeaderBytes, sequenceOf } from "./segment.ts";

@@ -5,8 +5,8 @@
  * They only take space that the log had before, and are deleted when it slows down, the disk is full or the member stops.
  */
 import type { Clock, Disk, Scheduled } from "../../environment.ts";
-import { isFull } from "./fault.ts";
-import type { Spare } from "./spare.ts";
+import { isFull } from "./errors.ts";
+import type { Spare } from "./preallocator.ts";
 
 const PREFIX = "recycled-";
 /** About the longest log between two snapshots. */

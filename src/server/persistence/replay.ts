@@ -3,11 +3,11 @@
 import type { Disk, GroupId } from "../../environment.ts";
 import { unreachable } from "../../errors.ts";
 import type { Entry, EntryKind, Position, SnapshotMeta } from "../consensus/engine.ts";
-import { corrupt, repairAdvice } from "./fault.ts";
+import { corrupt, repairAdvice } from "./errors.ts";
 import { GroupLog } from "./group-log.ts";
 import { CheckpointFlag, type FoundRecord, RecordType, ResetKind } from "./record.ts";
-import type { LogEnd } from "./recovery.ts";
-import { logEnd } from "./recovery.ts";
+import type { LogEnd } from "./recovery-policy.ts";
+import { logEnd } from "./recovery-policy.ts";
 import { inspectRest, scanBatches } from "./scan.ts";
 import { type SegmentHeader, segmentHeaderBytes, segmentSeed } from "./segment.ts";
 import { createSlabs } from "./slab.ts";

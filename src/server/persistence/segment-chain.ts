@@ -9,12 +9,12 @@ import type { Clock, Disk, DiskFile, GroupId, Logger, Random } from "../../envir
 import type { Position } from "../consensus/engine.ts";
 import { append } from "./append.ts";
 import { BatchEncoder, commitRecordBytes } from "./batch.ts";
-import { storageFailed } from "./fault.ts";
+import { storageFailed } from "./errors.ts";
+import { type SpareEvents, SpareSegment, zeroPieces } from "./preallocator.ts";
 import { CheckpointFlag, type LogRecord, RecordType, ResetKind } from "./record.ts";
 import { RecycledSegments, type ReusePolicy } from "./recycled-segments.ts";
 import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } from "./segment.ts";
 import { setAside } from "./set-aside.ts";
-import { type SpareEvents, SpareSegment, zeroPieces } from "./spare.ts";
 import type { StorageIdentity } from "./storage.ts";
 import type { TailHint } from "./tail.ts";
 

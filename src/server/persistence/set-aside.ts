@@ -5,7 +5,7 @@
  * A file stays in its folder and gets a numbered suffix, so that nothing is overwritten: `0000000000000003.log.damaged-1`.
  */
 import type { Disk, Logger } from "../../environment.ts";
-import { isFull } from "./fault.ts";
+import { isFull } from "./errors.ts";
 import { maxSegmentFileBytes } from "./replay.ts";
 import { readWhole } from "./whole-file.ts";
 

@@ -4,7 +4,7 @@ import type { Disk, DiskFile } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
 import type { SnapshotMeta } from "../consensus/engine.ts";
 import { mix } from "./checksum.ts";
-import { corrupt } from "./fault.ts";
+import { corrupt } from "./errors.ts";
 import {
   blockBytes,
   blockChecksum,

@@ -6,7 +6,7 @@
 import type { Disk, GroupId, Logger, Random } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
 import type { SnapshotMeta } from "../consensus/engine.ts";
-import { asError, corrupt, diskFull, isFull, storageFailed } from "./fault.ts";
+import { asError, corrupt, diskFull, isFull, storageFailed } from "./errors.ts";
 import { SnapshotFile } from "./snapshot-reader.ts";
 import { SnapshotFileWriter } from "./snapshot-writer.ts";
 import type { SnapshotReader, SnapshotWriter, StorageIdentity } from "./storage.ts";

@@ -11,7 +11,7 @@
 import type { Disk, DiskFile } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
 import { checksum } from "./checksum.ts";
-import { isMissing } from "./fault.ts";
+import { isMissing } from "./errors.ts";
 import { readNumber, writeNumber } from "./record.ts";
 import type { StorageIdentity } from "./storage.ts";
 import { readWhole } from "./whole-file.ts";

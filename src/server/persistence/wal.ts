@@ -6,9 +6,9 @@
  * disk has then is unknown, and asking again may be answered with a lie.
  */
 import type { GroupId } from "../../environment.ts";
-import { asError, isFull, storageFailed } from "./fault.ts";
+import { asError, isFull, storageFailed } from "./errors.ts";
+import { retryMs } from "./preallocator.ts";
 import { type ChainContext, type ChainStart, type LogItem, SegmentChain } from "./segment-chain.ts";
-import { retryMs } from "./spare.ts";
 import type { StorageEvents } from "./storage.ts";
 import type { TailFile } from "./tail.ts";
 

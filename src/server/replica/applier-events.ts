@@ -3,16 +3,16 @@
 import type { Input } from "../consensus/engine.ts";
 import { isMember } from "../consensus/membership.ts";
 import type { ApplierEvents } from "./applier.ts";
-import type { Replica } from "./face.ts";
-import type { Intake } from "./intake.ts";
+import type { Replica } from "./interface.ts";
+import type { Standing } from "./leader-tracker.ts";
 import type { Leasing } from "./leasing.ts";
 import type { LogTrimmer } from "./log-trimmer.ts";
 import type { Peers } from "./peers.ts";
+import type { Intake } from "./proposer.ts";
 import type { Reads } from "./reads.ts";
 import type { Reconfigurations } from "./reconfigurations.ts";
 import type { RecoveredAuth } from "./recovered-auth.ts";
 import type { Snapshots } from "./snapshots.ts";
-import type { Standing } from "./standing.ts";
 
 interface Parts {
   readonly intake: Intake;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rangeRequest } from "../../shared/wire/range-request.ts";
-import { benchClock } from "../../simulator/virtual/testing/bench-clock.ts";
+import { benchClock } from "../../simulator/virtual/testing/test-clock.ts";
 import { type Entry, EntryKind, type SnapshotMeta } from "../consensus/engine.ts";
 import { emptyMembership } from "../consensus/membership.ts";
 import { encodeCommand } from "../state-machine/command.ts";

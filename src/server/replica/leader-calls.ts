@@ -1,6 +1,6 @@
 /**
  * Calls that only a leader can answer, made on any member: by itself if it leads, else by asking the leader
- * (`leader-answers.ts` is the other end).
+ * (`leader-handlers.ts` is the other end).
  */
 
 import type { Clock, MemberId } from "../../environment.ts";
@@ -10,13 +10,13 @@ import type { LeaseId } from "../../shared/wire/kv.ts";
 import type { Status } from "../consensus/engine.ts";
 import type { MemberRegistry } from "../state-machine/members.ts";
 import type { ReplicaCounters } from "./counters.ts";
-import { confirmsLeadership, endorsedEpoch } from "./endorsement.ts";
-import type { MemberChange, MemberChanged } from "./face.ts";
+import { confirmsLeadership, endorsedEpoch } from "./follower-confirmation.ts";
+import type { MemberChange, MemberChanged } from "./interface.ts";
 import type { Leasing } from "./leasing.ts";
 import { changeMembership } from "./membership-changes.ts";
+import { Operation, type Requests } from "./peer-rpc.ts";
 import type { Reconfiguration } from "./reconfigurations.ts";
 import { RenewalBatcher } from "./renewal-batcher.ts";
-import { Operation, type Requests } from "./requests.ts";
 
 /** A question that may be asked twice is asked again, of the next leader, after one of these answers. */
 const ASK_AGAIN: ReadonlySet<string> = new Set([

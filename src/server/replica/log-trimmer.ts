@@ -6,7 +6,7 @@
  */
 import type { Engine, Input } from "../consensus/engine.ts";
 import type { ReplicaOptions } from "./options.ts";
-import { type Answer, Operation, type Requests } from "./requests.ts";
+import { type Answer, Operation, type Requests } from "./peer-rpc.ts";
 
 /** The log is trimmed in steps of this many bytes, and the last full step is kept. */
 const STEP_BYTES: number = 1 << 20;

@@ -4,7 +4,7 @@ import type { MemberId } from "../../environment.ts";
 import type { PeerProgress, Status } from "../consensus/engine.ts";
 import { createMembership } from "../consensus/membership.ts";
 import type { Member, MemberRegistry } from "../state-machine/members.ts";
-import type { MemberChange } from "./face.ts";
+import type { MemberChange } from "./interface.ts";
 import { changeMembership } from "./membership-changes.ts";
 
 const sound: PeerProgress = {

@@ -9,7 +9,7 @@ import { assert, type QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { Status } from "../consensus/engine.ts";
 import { encodeMemberContext, type Member, type MemberRegistry } from "../state-machine/members.ts";
-import type { MemberChange, MemberChanged } from "./face.ts";
+import type { MemberChange, MemberChanged } from "./interface.ts";
 import { peerAddress } from "./peers.ts";
 import type { Reconfiguration } from "./reconfigurations.ts";
 

@@ -5,7 +5,7 @@ import type { Engine, SnapshotMeta } from "../consensus/engine.ts";
 import type { Transport } from "../peers/transport.ts";
 import type { GroupStorage } from "../persistence/storage.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
-import type { HousekeepingOptions } from "./housekeeping.ts";
+import type { HousekeepingOptions } from "./compactor.ts";
 import type { SnapshotPolicy } from "./snapshot-taker.ts";
 
 export interface ReplicaOptions {

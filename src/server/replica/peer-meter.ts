@@ -3,7 +3,7 @@ import type { Clock, GroupId, MemberId, Scheduled } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
 import type { FrameKind, LinkStatus, Peer, Transport } from "../peers/transport.ts";
 import type { ReplicaCounters } from "./counters.ts";
-import { Operation, type Requests } from "./requests.ts";
+import { Operation, type Requests } from "./peer-rpc.ts";
 
 const PROBE_INTERVAL_MS = 2_000;
 const PROBE_TIMEOUT_MS = 5_000;

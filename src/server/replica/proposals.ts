@@ -19,7 +19,7 @@ import { PendingMap } from "../../shared/collections/pending-map.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
 import { MAX_BATCH_BYTES, sizeInBatch } from "./batch.ts";
-import type { ProposeOptions } from "./face.ts";
+import type { ProposeOptions } from "./interface.ts";
 
 export interface PendingCommand {
   readonly command: Uint8Array;

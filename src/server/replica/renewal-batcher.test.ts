@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Status } from "../consensus/engine.ts";
 import { FrameKind } from "../peers/transport.ts";
-import { confirmsLeadership, endorsedEpoch } from "./endorsement.ts";
+import { confirmsLeadership, endorsedEpoch } from "./follower-confirmation.ts";
 import { TestCluster } from "./testing/replica-cluster.ts";
 
 /** Leases 10 to 12, whose TTL equals their ID. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { benchClock } from "../../simulator/virtual/testing/bench-clock.ts";
+import { benchClock } from "../../simulator/virtual/testing/test-clock.ts";
 import type { Timeline } from "../../simulator/virtual/timeline.ts";
 import { emptyMembership, type Membership } from "../consensus/membership.ts";
 import type { GroupStorage, SnapshotReader } from "../persistence/storage.ts";

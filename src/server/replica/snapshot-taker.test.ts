@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { benchClock } from "../../simulator/virtual/testing/bench-clock.ts";
+import { benchClock } from "../../simulator/virtual/testing/test-clock.ts";
 import type { Timeline } from "../../simulator/virtual/timeline.ts";
 import { emptyMembership } from "../consensus/membership.ts";
 import { Keyspace, type KeyspaceImage } from "../state-machine/keyspace.ts";

@@ -4,8 +4,8 @@ import fc from "fast-check";
 import type { KeyValue } from "../../shared/wire/kv.ts";
 import { NO_RANGE } from "../../shared/wire/request-codec.ts";
 import { CommandKind, encodeCommand } from "./command.ts";
-import type { KeyspaceHash, KeyspaceImage } from "./image.ts";
 import { type CommandResult, Keyspace, KeyspaceLoader } from "./keyspace.ts";
+import type { KeyspaceHash, KeyspaceImage } from "./snapshot-writer.ts";
 import { command, rangeRequest } from "./testing/arbitraries.ts";
 import { Model, type ModelResult } from "./testing/model.ts";
 

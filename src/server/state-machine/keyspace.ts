@@ -14,7 +14,7 @@
  *                  ├─ members.ts  alarms.ts
  *                  ├─ auth/auth.ts                  users, roles, and what they may do
  *                  ├─ command.ts                    what an entry says
- *                  └─ image.ts  loader.ts           snapshots, hash
+ *                  └─ snapshot-writer.ts  loader.ts           snapshots, hash
  */
 import { QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -32,7 +32,6 @@ import { type AlarmRegistry, Alarms, AlarmType } from "./alarms.ts";
 import { Auth, type AuthRegistry } from "./auth/auth.ts";
 import { permit } from "./auth/permit.ts";
 import { authorOf, type Command, decodeCommand } from "./command.ts";
-import { Image, type KeyspaceImage } from "./image.ts";
 import { LEASE_BYTES, type LeaseRegistry, Leases } from "./leases.ts";
 import { type LoadedState, SnapshotReader } from "./loader.ts";
 import { decodeMemberContext, type MemberRegistry, Members } from "./members.ts";
@@ -41,9 +40,10 @@ import { OperationCounts } from "./operation-counts.ts";
 import { rangePages } from "./pages.ts";
 import { executeRange } from "./range.ts";
 import type { HistorySource, KeyRecord } from "./record.ts";
+import { Image, type KeyspaceImage } from "./snapshot-writer.ts";
 import { applyDeleteRange, applyPut, applyTxn, executeReadOnly, hasPuts, type State } from "./txn.ts";
 
-export type { KeyspaceHash, KeyspaceImage } from "./image.ts";
+export type { KeyspaceHash, KeyspaceImage } from "./snapshot-writer.ts";
 export { isReadOnly, isSerializable } from "./txn.ts";
 
 /** What a command did. `revision` is the store's after it. */

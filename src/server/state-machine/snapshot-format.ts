@@ -1,5 +1,5 @@
 /**
- * What a snapshot of the keyspace looks like: a stream of blocks. `image.ts` writes it, `loader.ts` reads it.
+ * What a snapshot of the keyspace looks like: a stream of blocks. `snapshot-writer.ts` writes it, `loader.ts` reads it.
  *
  *     snapshot  header block, state block, lease blocks, record blocks, floor blocks, end block
  *     block     u32 length (little endian) of the rest | u8 kind | content

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { Client, History, matches, request } from "./testing/watch-stage.ts";
+import { Client, History, matches, request } from "./testing/watch-fixture.ts";
 import type { Watcher } from "./watch.ts";
 import { WatchHub } from "./watch-hub.ts";
 

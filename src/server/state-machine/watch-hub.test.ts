@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Client, History, request } from "./testing/watch-stage.ts";
+import { Client, History, request } from "./testing/watch-fixture.ts";
 import type { Watcher, WatchSink } from "./watch.ts";
 import { WatchHub } from "./watch-hub.ts";
 

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { ErrorCode, FrameType, frame, Setting, settingsFrame, windowUpdateFrame } from "./http2/frames.ts";
-import { type HandClient, prefixed, requestFields, Script } from "./testing/hand-client.ts";
-import { bytesOf, TestDoor } from "./testing/test-door.ts";
+import { type HandClient, prefixed, requestFields, Script } from "./testing/raw-client.ts";
+import { bytesOf, TestDoor } from "./testing/test-server.ts";
 
 function concat(pieces: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(pieces.flatMap((piece) => [...piece]));

@@ -6,9 +6,9 @@
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { CallPeer } from "./call.ts";
-import type { CallHead } from "./call-head.ts";
 import type { Piece } from "./fair-queue.ts";
 import type { Stream } from "./http2/stream.ts";
+import type { CallHead } from "./request-headers.ts";
 import { type CallContext, ServerCall } from "./server-call.ts";
 
 /** Returns null as soon as the output exceeds `maxBytes`. @throws Error if the input is not valid gzip */

@@ -1,13 +1,13 @@
 /** A plain HTTP request on an HTTP/2 stream. It shares its connection's flow control and limits with gRPC calls. */
 import type { CallPeer } from "./call.ts";
-import { valueOf } from "./call-head.ts";
 import type { Flow } from "./fair-queue.ts";
 import { encodeBlock } from "./hpack/encoder.ts";
 import type { HttpExchange, HttpHandler } from "./http-exchange.ts";
 import { ErrorCode } from "./http2/frames.ts";
-import type { RequestHead } from "./http2/request-head.ts";
+import type { RequestHead } from "./http2/request-headers.ts";
 import { LONGEST_BLOCK } from "./http2/sender.ts";
 import type { Ending, Stream, StreamConsumer } from "./http2/stream.ts";
+import { valueOf } from "./request-headers.ts";
 
 const NO_TRAILERS: Ending = { trailers: null, alone: null };
 /** Lower than a gRPC stream's, so that thousands of large responses fit in one connection's limit. */

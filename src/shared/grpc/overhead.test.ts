@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus } from "../../errors.ts";
 import { Flag, FrameType, frame } from "./http2/frames.ts";
-import { HandClient, prefixed, requestFields } from "./testing/hand-client.ts";
-import { bytesOf, TestDoor } from "./testing/test-door.ts";
+import { HandClient, prefixed, requestFields } from "./testing/raw-client.ts";
+import { bytesOf, TestDoor } from "./testing/test-server.ts";
 
 const BDP_PING = frame(FrameType.ping, Flag.none, 0, Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7));
 

@@ -5,14 +5,14 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { BidiCall, CallPeer } from "./call.ts";
-import { type CallHead, valueOf } from "./call-head.ts";
-import { failure, OK, serviceFailure } from "./ending.ts";
 import type { Piece } from "./fair-queue.ts";
 import { ErrorCode } from "./http2/frames.ts";
 import type { Ending, Stream, StreamConsumer } from "./http2/stream.ts";
 import { type MessageTaker, readMessages } from "./message-reader.ts";
 import type { PartialMessage } from "./partial-message.ts";
+import { type CallHead, valueOf } from "./request-headers.ts";
 import type { OutgoingMessage, SplitMessage } from "./split-message.ts";
+import { failure, OK, serviceFailure } from "./trailers.ts";
 
 /** What the calls of one door share. */
 export interface CallContext {

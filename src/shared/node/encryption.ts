@@ -24,8 +24,8 @@ import { socketHostName } from "../wire/urls.ts";
 import { checkedSocketPath, remoteIpOf } from "./bind.ts";
 import { type CertificatePolicy, policyProblem, presentedBy } from "./certificate-policy.ts";
 import { nodeClock } from "./clock.ts";
-import { onceAMinute } from "./once-a-minute.ts";
 import { readPemFile } from "./pem-file.ts";
+import { onceAMinute } from "./throttle.ts";
 import { Trust } from "./trust.ts";
 import { VerifiedConnections } from "./verified-connections.ts";
 

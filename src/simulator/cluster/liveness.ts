@@ -6,20 +6,20 @@
  */
 
 import type { MemberId } from "../../environment.ts";
+import { knownMemberships } from "../../server/consensus/invariant-checks/known-memberships.ts";
+import { getsOn } from "../../server/consensus/invariant-checks/quorum.ts";
 import { isMember, type Membership } from "../../server/consensus/membership.ts";
-import { knownMemberships } from "../../server/consensus/properties/known-memberships.ts";
-import { getsOn } from "../../server/consensus/properties/quorum.ts";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { rangeRequest } from "../../shared/wire/range-request.ts";
 import { isWatched } from "./checkers/watch-guarantees.ts";
 import { putRequest } from "./clients/kv-client.ts";
 import type { Workload } from "./clients/workload.ts";
+import { pendingReasons } from "./describe-stall.ts";
 import type { Nemesis } from "./faults/nemesis.ts";
 import type { ClientRequest } from "./history.ts";
-import { pendingReasons } from "./pending.ts";
-import { fingerprintOf } from "./truth.ts";
-import { Line } from "./world/line.ts";
+import { fingerprintOf } from "./reference-history.ts";
+import { Line } from "./world/client-link.ts";
 import type { WorldMember } from "./world/member.ts";
 import type { World } from "./world/world.ts";
 

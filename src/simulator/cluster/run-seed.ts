@@ -6,7 +6,7 @@ import { Nemesis } from "./faults/nemesis.ts";
 import { Liveness } from "./liveness.ts";
 import { drawPlan, type PlanOptions } from "./plan/draw.ts";
 import type { Plan } from "./plan/plan.ts";
-import { RecipeLife } from "./recipes/recipe-life.ts";
+import { RecipeLife } from "./recipes/run.ts";
 import { settle } from "./settle.ts";
 import { World } from "./world/world.ts";
 

@@ -19,7 +19,7 @@ import { type EngineKind, engines } from "../../server/consensus/engines.ts";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { checkOptions, rule, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { Program } from "../cluster/programs/program.ts";
+import { Program } from "../cluster/client-processes/client-process.ts";
 import { WorldMember } from "../cluster/world/member.ts";
 import { VirtualMachine } from "../virtual/machine.ts";
 import { VirtualNetwork } from "../virtual/network.ts";

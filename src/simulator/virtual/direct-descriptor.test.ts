@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DiskFile } from "../../environment.ts";
 import type { DirectIo, DirectWriteEvent } from "./file-disk.ts";
-import { MachineRoom } from "./testing/machine-room.ts";
+import { MachineRoom } from "./testing/fixture.ts";
 
 const BLOCK = 4096;
 const filled = (bytes: number, value: number): Uint8Array => new Uint8Array(bytes).fill(value);

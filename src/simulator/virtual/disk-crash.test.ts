@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { Inode } from "./inode.ts";
-import { bytes, MachineRoom, text } from "./testing/machine-room.ts";
+import { bytes, MachineRoom, text } from "./testing/fixture.ts";
 
 test("of each sector that was not synced the old or the new bytes are left, of the size one of the two", () => {
   const write = fc.record({ offset: fc.nat(6000), size: fc.integer({ min: 1, max: 3000 }) });

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import type { Disk, DiskFile } from "../../environment.ts";
 import type { VirtualDisk } from "./disk.ts";
 import type { VirtualMachine } from "./machine.ts";
-import { bytes, MachineRoom, text } from "./testing/machine-room.ts";
+import { bytes, MachineRoom, text } from "./testing/fixture.ts";
 
 interface Bench {
   readonly room: MachineRoom;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Environment } from "../../environment.ts";
 import type { VirtualMachine } from "./machine.ts";
-import { bytes, MachineRoom } from "./testing/machine-room.ts";
+import { bytes, MachineRoom } from "./testing/fixture.ts";
 
 /** Appends for ever, and sends what is durable; says what happened when. */
 async function work(environment: Environment, name: string, peer: string, say: (what: string) => void): Promise<void> {

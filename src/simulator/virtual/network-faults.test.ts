@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { Connection } from "../../environment.ts";
 import { type ConnectionPair, pairIn } from "./testing/connection-pair.ts";
-import { bytes, MachineRoom, text } from "./testing/machine-room.ts";
+import { bytes, MachineRoom, text } from "./testing/fixture.ts";
 
 /** A pair that says what each end is told. */
 async function watched(seed = 1): Promise<ConnectionPair & { seen: string[] }> {

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { Connection } from "../../environment.ts";
 import { pairIn } from "./testing/connection-pair.ts";
-import { bytes, MachineRoom, text } from "./testing/machine-room.ts";
+import { bytes, MachineRoom, text } from "./testing/fixture.ts";
 
 test("bytes arrive in order and unchanged, however they are cut, joined, delayed and held up", async () => {
   const script = fc.record({

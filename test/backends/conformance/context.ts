@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, type TestContext, test } from "node:test";
-import type { PrimitiveName } from "../../../src/client/coordination/neutral.ts";
+import type { PrimitiveName } from "../../../src/client/coordination/interfaces.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { type Address, type BackendFixture, type Client, connectTo, type ServerFixture } from "./fixture.ts";
 import { LIMIT } from "./steps.ts";

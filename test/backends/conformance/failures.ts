@@ -1,7 +1,7 @@
 /** Holders that crash, pause or lose their connection. These scenarios mostly wait for a TTL to elapse. */
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import type { HeldLock } from "../../../src/client/coordination/neutral.ts";
+import type { HeldLock } from "../../../src/client/coordination/interfaces.ts";
 import { ChildClient } from "./child-client.ts";
 import type { SuiteContext } from "./context.ts";
 import type { HolderReport } from "./programs/holder.ts";

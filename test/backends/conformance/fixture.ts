@@ -1,5 +1,5 @@
 /** What a backend provides to the conformance suite and the contention harness. */
-import type * as neutral from "../../../src/client/coordination/neutral.ts";
+import type * as neutral from "../../../src/client/coordination/interfaces.ts";
 
 /** A client with every primitive. Tests use only those that its capabilities list. */
 export type Client = neutral.CoordinationClient &

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import type { CallOptions } from "../../../src/client/connection/store.ts";
-import type { ElectedLeader, HeldLock } from "../../../src/client/coordination/neutral.ts";
+import type { ElectedLeader, HeldLock } from "../../../src/client/coordination/interfaces.ts";
 import type { Client } from "./fixture.ts";
 
 /** For calls that must succeed. It is shorter than the TTL, so an orphaned key fails the test before it expires. */

@@ -1,6 +1,6 @@
 /** One view of a queue, or of a topic with one consumer group, so that a scenario is written once for both. */
 import type { Codec } from "../../../src/client/kv/codec.ts";
-import type * as neutral from "../../../src/client/work/neutral.ts";
+import type * as neutral from "../../../src/client/work/interfaces.ts";
 import type { Kind, MessageClient } from "./fixture.ts";
 
 export interface ChannelOptions<T> {

@@ -1,5 +1,5 @@
 /** What a backend provides to the queue and topic conformance suites. */
-import type { QueueProvider, TopicProvider } from "../../../src/client/work/neutral.ts";
+import type { QueueProvider, TopicProvider } from "../../../src/client/work/interfaces.ts";
 import type { Address, ServerFixture } from "../conformance/fixture.ts";
 
 export type Kind = "queue" | "topic";

@@ -4,8 +4,8 @@ import type { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually, within } from "../../support/eventually.ts";
 import type { Seeded } from "../../support/seeded.ts";
 import { CompetitorProcess } from "./competitor-process.ts";
+import { Referee } from "./fenced-resource.ts";
 import { type Domain, USES } from "./messages.ts";
-import { Referee } from "./referee.ts";
 
 /** Of the sessions on which everything hangs that is held. */
 export const TTL_MS = 3_000;

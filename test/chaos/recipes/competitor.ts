@@ -14,7 +14,7 @@ import { QuorateError } from "../../../src/errors.ts";
 import { seeded } from "../../support/seeded.ts";
 import { placeOf, timesMade } from "./adds.ts";
 import { type CounterKind, type Domain, type Fate, type Grant, LIMITS, type Use } from "./messages.ts";
-import { RefereeLine } from "./referee-line.ts";
+import { RefereeLine } from "./resource-client.ts";
 
 export interface CompetitorSettings {
   readonly name: string;

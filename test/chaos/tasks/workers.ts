@@ -8,7 +8,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "../../../src/client/api/connect.ts";
 import type { Quorate } from "../../../src/client/api/quorate.ts";
-import { isRetryable } from "../../../src/client/kv/wait.ts";
+import { isRetryable } from "../../../src/client/context/operation-context.ts";
 import { CHECKPOINTED, type Said, STEPS, type WorkersSettings } from "./messages.ts";
 
 const { endpoints, workers, capacity, ttlMs, stall } = JSON.parse(process.argv[2] ?? "{}") as WorkersSettings;

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import type { Method } from "../../../src/shared/grpc/call.ts";
 import { GrpcClient } from "../../../src/shared/grpc/client/grpc-client.ts";
-import { GrpcDoor } from "../../../src/shared/grpc/door.ts";
 import { encodeBlock } from "../../../src/shared/grpc/hpack/encoder.ts";
+import { Turn } from "../../../src/shared/grpc/http2/flush-scheduler.ts";
 import {
   ErrorCode,
   Flag,
@@ -20,7 +20,7 @@ import {
   windowUpdateFrame,
 } from "../../../src/shared/grpc/http2/frames.ts";
 import { Slab } from "../../../src/shared/grpc/http2/slab.ts";
-import { Turn } from "../../../src/shared/grpc/http2/turn.ts";
+import { GrpcDoor } from "../../../src/shared/grpc/server.ts";
 import { ManualClock } from "../../../src/shared/grpc/testing/manual-clock.ts";
 import { TestWire } from "../../../src/shared/grpc/testing/test-wire.ts";
 import { chunks, concat, type Parser, type Target } from "../target.ts";

@@ -5,7 +5,7 @@ import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING } from "../../../src
 import * as handshake from "../../../src/server/peers/handshake.ts";
 import { FrameKind, type Transport } from "../../../src/server/peers/transport.ts";
 import { decodeForward, encodeBatch, forwardHeader } from "../../../src/server/replica/batch.ts";
-import { Operation, Requests } from "../../../src/server/replica/requests.ts";
+import { Operation, Requests } from "../../../src/server/replica/peer-rpc.ts";
 import {
   AckState,
   decodeAck,

@@ -11,7 +11,7 @@ import { MariadbServer } from "../../support/mariadb-server.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";
 import type { Seeded } from "../../support/seeded.ts";
 import { type AnyParticipant, participantAt } from "../participants/participant-at.ts";
-import { Books, type Contents } from "./books.ts";
+import { Books, type Contents } from "./ledger-check.ts";
 import { ACCOUNTS_EACH, BALANCE, type Place, type Said } from "./messages.ts";
 import { WorkerProcess } from "./worker-process.ts";
 

@@ -4,9 +4,9 @@ import { setTimeout as delay } from "node:timers/promises";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { escapeControls } from "../../../shared/node/control-characters.ts";
+import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { HttpClient, HttpFailure, type HttpResponse } from "../../../shared/node/http-client.ts";
-import { stayAlive } from "../../../shared/node/stay-alive.ts";
-import { hasCode } from "../../kv/wait.ts";
+import { hasCode } from "../../context/operation-context.ts";
 
 /** Longer than the 7 s for which an agent holds a request while the servers elect a leader. */
 const REQUEST_TIMEOUT_MS = 10_000;

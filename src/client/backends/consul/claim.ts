@@ -3,8 +3,8 @@
  * and destroying the session makes requests that are still in flight fail.
  */
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import type { Claim, ClaimRequest, Grant } from "../../drivers/driver.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
 import type { ConsulApi } from "./api.ts";
 import {
   type Entry,

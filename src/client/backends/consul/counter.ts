@@ -4,11 +4,11 @@
  * flight per counter, which combines all updates that were waiting.
  */
 import { randomUUID } from "node:crypto";
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import { numberOf } from "../../coordination/counter.ts";
 import { outcomeUnknown } from "../../coordination/errors.ts";
 import type { CounterDriver } from "../../drivers/driver.ts";
 import { described } from "../../kv/names.ts";
-import { hasCode, type Wait } from "../../kv/wait.ts";
 import type { ConsulApi } from "./api.ts";
 import { prefixOf } from "./keys.ts";
 import { encodeValue, read, textOf, transact } from "./kv.ts";

@@ -1,5 +1,5 @@
 /** `quorate/consul`: locks, semaphores, elections, counters and service discovery on Consul. */
-import type { CoordinationClient, CounterProvider, SemaphoreProvider } from "../../coordination/neutral.ts";
+import type { CoordinationClient, CounterProvider, SemaphoreProvider } from "../../coordination/interfaces.ts";
 import type { ServiceDiscovery } from "../../discovery/registry/discovery.ts";
 import { createClient } from "../../drivers/client.ts";
 import { connectWithin } from "../../drivers/connect.ts";

@@ -1,7 +1,7 @@
 /** Linearizable reads, blocking queries and transactions on Consul's key-value store. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import { leaseLost, permissionDenied } from "../../drivers/errors.ts";
-import type { Wait } from "../../kv/wait.ts";
 import type { ApiResponse, ConsulApi } from "./api.ts";
 
 /** Fits Consul's 512 KiB transaction after base64 encoding. */

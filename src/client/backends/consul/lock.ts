@@ -1,6 +1,6 @@
 /** Locks and elections: one key that the holder's session has locked, as in `consul lock`. */
 import { mismatch } from "../../coordination/errors.ts";
-import type { ElectedLeader } from "../../coordination/neutral.ts";
+import type { ElectedLeader } from "../../coordination/interfaces.ts";
 import type { ElectionDriver, LeaderClaim, LockDriver } from "../../drivers/driver.ts";
 import type { ConsulApi } from "./api.ts";
 import { ConsulClaim, type Layout } from "./claim.ts";

@@ -1,5 +1,5 @@
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
-import { hasCode, type Wait } from "../../kv/wait.ts";
 import type { ConsulApi } from "./api.ts";
 
 /** Needs a leader and a valid token, but no permission. */

@@ -1,8 +1,8 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { permissionDenied } from "../../drivers/errors.ts";
 import { Lease } from "../../drivers/lease.ts";
-import { hasCode } from "../../kv/wait.ts";
 import type { ConsulApi } from "./api.ts";
 import { MAX_LOCK_DELAY_MS } from "./capabilities.ts";
 

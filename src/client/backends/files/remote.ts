@@ -9,9 +9,9 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { NO_RESUMPTION } from "../../../shared/node/http-client.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
+import { Wait } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import type { StorageCall, StorageRead } from "../../files/storage.ts";
-import { Wait } from "../../kv/wait.ts";
 
 /** Options of both `hdfs` and `s3`. */
 export interface RemoteStorageOptions {

@@ -1,6 +1,7 @@
 /** Creates and describes topics. */
+
+import type { Wait } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
-import type { Wait } from "../../kv/wait.ts";
 import { mismatch } from "../../work/errors.ts";
 import { BROKER_TIMEOUT_MS, type Cluster, noLeader } from "./cluster.ts";
 import { isKafkaError } from "./errors.ts";

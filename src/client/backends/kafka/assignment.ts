@@ -1,7 +1,7 @@
 /** A member's partitions during one generation of its group: heartbeats, fetching and offset commits. */
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import { countPartitions, EARLIEST, listOffsets } from "./admin.ts";
 import type { GroupContext } from "./context.ts";
 import type { Coordinator, Joined } from "./coordinator.ts";

@@ -1,8 +1,8 @@
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { BROKER_TOPIC } from "../../drivers/messages/option-rules.ts";
 import { type Codec, type Encoded, plain } from "../../kv/codec.ts";
-import { hasCode } from "../../kv/wait.ts";
 import { DEFAULT_PARTITIONS, type TopicSpec } from "./admin.ts";
 import type { Cluster } from "./cluster.ts";
 import type { ClientContext } from "./context.ts";

@@ -6,9 +6,9 @@
 import type { QuorateError } from "../../../errors.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import { BrokerConsumer } from "../../drivers/messages/consumer.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
 import { messagesLost } from "../../work/errors.ts";
 import type { TopicLoss } from "../../work/topics/topic-consumer.ts";
 import { Assignment } from "./assignment.ts";

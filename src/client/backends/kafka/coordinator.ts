@@ -1,8 +1,8 @@
 /** Requests to a consumer group's coordinator, in Kafka's classic group protocol. No method retries. */
 import type { API, joinGroupV5, syncGroupV3 } from "@platformatic/kafka";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
-import { hasCode } from "../../kv/wait.ts";
 import { countPartitions } from "./admin.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Broker, Connections } from "./connections.ts";

@@ -2,9 +2,9 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
-import type { Wait } from "../../kv/wait.ts";
-import type { DeadLetterQueue } from "../../work/neutral.ts";
+import type { DeadLetterQueue } from "../../work/interfaces.ts";
 import type { TopicDeadLetter } from "../../work/topics/topic-dead-letters.ts";
 import { EARLIEST, LATEST, listOffsets, topicId } from "./admin.ts";
 import { noLeader } from "./cluster.ts";

@@ -1,7 +1,7 @@
 /** Translates Kafka's error codes and the peer's exceptions. `UNAVAILABLE` marks the errors that a retry can fix. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { messageOf } from "../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
-import { messageOf } from "../../kv/reason.ts";
 
 export interface ProtocolError {
   readonly id: string;

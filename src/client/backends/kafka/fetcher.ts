@@ -1,6 +1,6 @@
 /** Keeps the readers of one topic supplied, with one fetch in flight per broker. Full readers are left out. */
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { hasCode, type Wait } from "../../kv/wait.ts";
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import type { TopicLoss } from "../../work/topics/topic-consumer.ts";
 import { EARLIEST, LATEST, listOffsets } from "./admin.ts";
 import { type Cluster, noLeader } from "./cluster.ts";

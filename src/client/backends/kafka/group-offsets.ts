@@ -1,7 +1,7 @@
 /** Reads and changes a group's committed offsets from outside the group. */
 import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
-import type { Wait } from "../../kv/wait.ts";
 import type { TopicFrom } from "../../work/topics/offset.ts";
 import { EARLIEST, LATEST, listOffsets } from "./admin.ts";
 import type { GroupContext } from "./context.ts";

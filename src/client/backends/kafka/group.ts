@@ -1,11 +1,11 @@
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import { BROKER_CONSUMER, BROKER_PROCESS, topicPosition } from "../../drivers/messages/option-rules.ts";
 import { startProcessor } from "../../drivers/messages/process.ts";
-import type { Wait } from "../../kv/wait.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
-import type { MessageProcessor } from "../../work/neutral.ts";
+import type { MessageProcessor } from "../../work/interfaces.ts";
 import type { TopicFrom } from "../../work/topics/offset.ts";
 import type { TopicLag } from "../../work/topics/topic-group.ts";
 import { DEFAULT_PARTITIONS, deleteTopic, ensureTopic, locateTopic } from "./admin.ts";

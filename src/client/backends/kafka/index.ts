@@ -4,10 +4,10 @@ import { checkOptions, invalidArgument, type Spec } from "../../../shared/argume
 import * as is from "../../../shared/arguments/rules.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
+import { messageOf } from "../../context/error-message.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { BACKEND, connectWithin, DEFAULT_CONNECT_TIMEOUT_MS, DEFAULT_TTL_MS } from "../../drivers/connect.ts";
 import { type ParsedUrl, parseUrl } from "../../drivers/url.ts";
-import { messageOf } from "../../kv/reason.ts";
-import { hasCode } from "../../kv/wait.ts";
 import { Client } from "./client.ts";
 import { Cluster } from "./cluster.ts";
 import { clientClosed } from "./errors.ts";

@@ -3,7 +3,7 @@
  * broker stores each record once and in order.
  */
 
-import { hasCode } from "../../kv/wait.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import type { Published } from "../../work/topics/publisher.ts";
 import { isKafkaError, unconfirmed } from "./errors.ts";
 import { formatOffset } from "./layout.ts";

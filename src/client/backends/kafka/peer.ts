@@ -6,7 +6,7 @@
  * partition. This backend therefore uses neither.
  */
 import type * as Kafka from "@platformatic/kafka";
-import { loadPeer } from "../../../shared/node/peer.ts";
+import { loadPeer } from "../../../shared/node/peer-dependency.ts";
 import { failedPrecondition } from "./errors.ts";
 
 export type Peer = typeof Kafka;

@@ -4,7 +4,7 @@ import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import type { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode } from "../../kv/wait.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import type { Published } from "../../work/topics/publisher.ts";
 import { ensureTopic, maxBatchBytes, type TopicSpec } from "./admin.ts";
 import { type Cluster, type Leaders, noLeader, RETRY_TIMEOUT_MS } from "./cluster.ts";

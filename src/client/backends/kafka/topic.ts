@@ -6,7 +6,7 @@ import { bytes, type Codec } from "../../kv/codec.ts";
 import { described, identifier } from "../../kv/names.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
-import type { MessageCapabilities } from "../../work/neutral.ts";
+import type { MessageCapabilities } from "../../work/interfaces.ts";
 import type { Published, PublishOptions } from "../../work/topics/publisher.ts";
 import type { TopicGroupOptions } from "../../work/topics/topic-group.ts";
 import type { TopicSpec } from "./admin.ts";

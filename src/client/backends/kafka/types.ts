@@ -12,7 +12,7 @@ import type {
   MessageTopic,
   MessageTopicOptions,
   TopicProvider,
-} from "../../work/neutral.ts";
+} from "../../work/interfaces.ts";
 import type { TopicLoss } from "../../work/topics/topic-consumer.ts";
 import type { TopicGroupOptions } from "../../work/topics/topic-group.ts";
 

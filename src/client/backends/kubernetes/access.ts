@@ -1,6 +1,7 @@
 /** The check of `connect`. Without it, a missing `update` or `watch` would show only once a lock is held or contended. */
+
+import { hasCode } from "../../context/operation-context.ts";
 import { permissionDenied } from "../../drivers/errors.ts";
-import { hasCode } from "../../kv/wait.ts";
 import type { Api } from "./api.ts";
 import { GROUP, leasesPath } from "./layout.ts";
 

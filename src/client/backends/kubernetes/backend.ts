@@ -1,5 +1,5 @@
 /** Locks and elections on the Leases of one namespace. */
-import type { Capabilities, ElectedLeader } from "../../coordination/neutral.ts";
+import type { Capabilities, ElectedLeader } from "../../coordination/interfaces.ts";
 import type { Backend, ElectionDriver, LeaderClaim, LockDriver } from "../../drivers/driver.ts";
 import type { Api } from "./api.ts";
 import { durationSecondsOf, kubernetesCapabilities } from "./capabilities.ts";

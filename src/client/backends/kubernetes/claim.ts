@@ -3,8 +3,8 @@ import { hostname } from "node:os";
 import { InvariantViolation } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { isRetryable, type Wait } from "../../context/operation-context.ts";
 import type { ClaimRequest, Grant, LeaderClaim } from "../../drivers/driver.ts";
-import { isRetryable, type Wait } from "../../kv/wait.ts";
 import {
   type HolderRecord,
   holderOf,

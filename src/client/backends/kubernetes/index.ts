@@ -1,8 +1,8 @@
 /** `quorate/kubernetes`: locks and leader elections on Kubernetes Leases, compatible with client-go's leader election. */
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { loadPeer } from "../../../shared/node/peer.ts";
-import type { CoordinationClient } from "../../coordination/neutral.ts";
+import { loadPeer } from "../../../shared/node/peer-dependency.ts";
+import type { CoordinationClient } from "../../coordination/interfaces.ts";
 import { createClient } from "../../drivers/client.ts";
 import { connectWithin, DEFAULT_TTL_MS } from "../../drivers/connect.ts";
 import { parseUrl } from "../../drivers/url.ts";

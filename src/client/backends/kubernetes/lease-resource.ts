@@ -1,7 +1,7 @@
 /** Reads, watches and conditional writes of the Lease behind one lock or election. */
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import type { Api } from "./api.ts";
 import type { ExpiryTracker } from "./expiry.ts";
 import {

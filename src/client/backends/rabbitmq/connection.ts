@@ -1,7 +1,7 @@
 import { Socket } from "node:net";
 import type { Channel, ChannelModel, ConfirmChannel } from "amqplib";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
-import type { Wait } from "../../kv/wait.ts";
+import type { Wait } from "../../context/operation-context.ts";
 
 /** One AMQP connection. `Broker` replaces it once it has closed. */
 export class Connection {

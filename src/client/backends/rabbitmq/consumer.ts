@@ -1,8 +1,9 @@
 /** Keeps a subscription open through outages, and dead-letters the messages that no handler should receive. */
+
+import { hasCode } from "../../context/operation-context.ts";
 import { BrokerConsumer } from "../../drivers/messages/consumer.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
 import type { Codec } from "../../kv/codec.ts";
-import { hasCode } from "../../kv/wait.ts";
 import { endsDelivery } from "../../work/errors.ts";
 import type { QueueContext } from "./context.ts";
 import { clientClosed, requestError } from "./errors.ts";

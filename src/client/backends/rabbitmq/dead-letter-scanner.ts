@@ -3,7 +3,7 @@
  * none. They are invisible meanwhile, so scans exclude each other: between clients, an exclusive queue is the lock.
  */
 import type { Channel, Message } from "amqplib";
-import type { Wait } from "../../kv/wait.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import type { Broker } from "./broker.ts";
 import { type Connection, closeChannel } from "./connection.ts";
 import { requestError } from "./errors.ts";

@@ -4,7 +4,7 @@ import { storeErrors } from "../../connection/errors.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
 import type { Codec } from "../../kv/codec.ts";
-import type { DeadLetterQueue, QueueDeadLetter } from "../../work/neutral.ts";
+import type { DeadLetterQueue, QueueDeadLetter } from "../../work/interfaces.ts";
 import { single } from "./batch.ts";
 import type { QueueContext } from "./context.ts";
 import { letterOf, requeuedProperties } from "./properties.ts";

@@ -1,7 +1,7 @@
 /** Translates amqplib's errors. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { messageOf } from "../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
-import { messageOf } from "../../kv/reason.ts";
 
 /** AMQP reply codes. */
 export const ACCESS_REFUSED = 403;

@@ -4,7 +4,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { connectWithin } from "../../drivers/connect.ts";
 import { BROKER_QUEUE } from "../../drivers/messages/option-rules.ts";
 import { type Codec, plain } from "../../kv/codec.ts";
-import type { MessageQueue, MessageQueueOptions, QueueProvider } from "../../work/neutral.ts";
+import type { MessageQueue, MessageQueueOptions, QueueProvider } from "../../work/interfaces.ts";
 import { Broker } from "./broker.ts";
 import { type QueueContext, queueContext } from "./context.ts";
 import { Dialer } from "./dialer.ts";

@@ -1,8 +1,8 @@
 import type { Message, Options } from "amqplib";
+import { hasCode } from "../../context/operation-context.ts";
 import { BrokerMessage, type Settlement } from "../../drivers/messages/message.ts";
-import { hasCode } from "../../kv/wait.ts";
 import { fenced } from "../../work/errors.ts";
-import type { QueueMessage } from "../../work/neutral.ts";
+import type { QueueMessage } from "../../work/interfaces.ts";
 import { single } from "./batch.ts";
 import type { QueueContext } from "./context.ts";
 import type { Route } from "./layout.ts";

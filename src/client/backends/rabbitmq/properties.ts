@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import type { Message, Options } from "amqplib";
 import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
 import { decodeHeaders, encodeHeaders } from "../../drivers/messages/encoding.ts";
-import type { QueueDeadLetter } from "../../work/neutral.ts";
+import type { QueueDeadLetter } from "../../work/interfaces.ts";
 
 const SENT_AT = "quorate-sent-at";
 const ATTEMPTS = "quorate-attempts";

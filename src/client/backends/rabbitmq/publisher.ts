@@ -1,6 +1,7 @@
 /** Publishes the messages of one queue in order. A message is resent only if the broker said that it was not stored. */
+
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
-import { hasCode, type Wait } from "../../kv/wait.ts";
 import type { Batch } from "./batch.ts";
 import type { Broker } from "./broker.ts";
 import { Confirms } from "./confirms.ts";

@@ -2,11 +2,11 @@ import { randomUUID } from "node:crypto";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import { encodeBody } from "../../drivers/messages/encoding.ts";
 import { BROKER_CONSUMER, BROKER_PROCESS, BROKER_SEND } from "../../drivers/messages/option-rules.ts";
 import { startProcessor } from "../../drivers/messages/process.ts";
 import { bytes, type Codec } from "../../kv/codec.ts";
-import type { Wait } from "../../kv/wait.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing.ts";
@@ -21,7 +21,7 @@ import type {
   MessageSendOptions,
   QueueMessage,
   SentMessage,
-} from "../../work/neutral.ts";
+} from "../../work/interfaces.ts";
 import { type Bodies, encodeInParts } from "./batch.ts";
 import { RABBITMQ_CAPABILITIES } from "./capabilities.ts";
 import { RabbitConsumer } from "./consumer.ts";

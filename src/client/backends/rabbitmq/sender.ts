@@ -1,5 +1,5 @@
 /** Admits new messages. The client enforces `maxLength`, because a limit on the broker would also refuse retries. */
-import { hasCode, type Wait } from "../../kv/wait.ts";
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import { queueFull } from "../../work/errors.ts";
 import type { Batch } from "./batch.ts";
 import type { Broker } from "./broker.ts";

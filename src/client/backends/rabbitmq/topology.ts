@@ -1,9 +1,9 @@
 /** Declares and counts the broker's queues behind one Quorate queue. */
 import type { Channel } from "amqplib";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
-import { messageOf } from "../../kv/reason.ts";
+import { messageOf } from "../../context/error-message.ts";
 import { mismatch } from "../../work/errors.ts";
-import type { MessageCounts } from "../../work/neutral.ts";
+import type { MessageCounts } from "../../work/interfaces.ts";
 import type { Broker } from "./broker.ts";
 import { ACCESS_REFUSED, NOT_FOUND, PRECONDITION_FAILED, replyCode } from "./errors.ts";
 import { bindingKey, type Layout, TICK_MS } from "./layout.ts";

@@ -5,13 +5,13 @@
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { Backoff } from "../../connection/backoff.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import { numberOf } from "../../coordination/counter.ts";
 import { mismatch, outcomeUnknown } from "../../coordination/errors.ts";
 import type { RateLimiterOptions } from "../../coordination/rate-limiter.ts";
 import type { CounterDriver, RateLimiterDriver } from "../../drivers/driver.ts";
 import { isTransient } from "../../drivers/runtime.ts";
 import { described } from "../../kv/names.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
 import type { Reply, Script } from "./connection/connection.ts";
 import type { Context } from "./context.ts";
 import { keyOf } from "./keys.ts";

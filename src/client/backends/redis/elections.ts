@@ -1,7 +1,7 @@
 import { nodeClock } from "../../../shared/node/clock.ts";
-import type { ElectedLeader } from "../../coordination/neutral.ts";
+import type { Wait } from "../../context/operation-context.ts";
+import type { ElectedLeader } from "../../coordination/interfaces.ts";
 import type { ClaimRequest, ElectionDriver, LeaderClaim } from "../../drivers/driver.ts";
-import type { Wait } from "../../kv/wait.ts";
 import type { Context } from "./context.ts";
 import { keyOf } from "./keys.ts";
 import { Channel, Listener } from "./notifications.ts";

@@ -5,7 +5,7 @@ import type {
   CounterProvider,
   RateLimiterProvider,
   WeightedSemaphoreProvider,
-} from "../../coordination/neutral.ts";
+} from "../../coordination/interfaces.ts";
 import { createClient } from "../../drivers/client.ts";
 import { DEFAULT_TTL_MS } from "../../drivers/connect.ts";
 import type { Backend } from "../../drivers/driver.ts";

@@ -5,8 +5,8 @@
  */
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import type { Claim, ClaimRequest, Grant, LockDriver } from "../../drivers/driver.ts";
-import type { Wait } from "../../kv/wait.ts";
 import type { Context } from "./context.ts";
 import { lockKeys } from "./keys.ts";
 import { QueueEntry, type Resource } from "./queue-entry.ts";

@@ -1,6 +1,6 @@
 /** Wakes waiters and observers by pub/sub. Messages can be lost, so every sleep also has a time limit. */
 import { nodeClock } from "../../../shared/node/clock.ts";
-import type { Wait } from "../../kv/wait.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import type { RedisConnection, Subscription } from "./connection/connection.ts";
 
 /** The polling interval while the subscription is down, or denied by an ACL. */

@@ -1,8 +1,8 @@
 /** The client's side of the wait queue in `scripts/queue.ts`. */
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";
 import type { Claim, ClaimRequest, Grant } from "../../drivers/driver.ts";
-import { hasCode, type Wait } from "../../kv/wait.ts";
 import type { Script } from "./connection/connection.ts";
 import type { Context } from "./context.ts";
 import { Listener } from "./notifications.ts";

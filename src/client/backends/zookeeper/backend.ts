@@ -1,10 +1,10 @@
 /** Connects to an ensemble, replaces lost sessions, and maps names to the recipes. */
 import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { hasCode, isRetryable, type Wait } from "../../context/operation-context.ts";
 import type { Capabilities } from "../../coordination/capabilities.ts";
 import type { Backend, CounterDriver, ElectionDriver, LockDriver } from "../../drivers/driver.ts";
 import { authFailed } from "../../drivers/errors.ts";
 import { described } from "../../kv/names.ts";
-import { hasCode, isRetryable, type Wait } from "../../kv/wait.ts";
 import { zooKeeperCapabilities } from "./capabilities.ts";
 import type { Connection } from "./connection.ts";
 import type { Context } from "./context.ts";

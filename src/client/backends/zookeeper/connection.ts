@@ -4,8 +4,8 @@
  */
 import { connect, type Socket } from "node:net";
 import type { QuorateError } from "../../../errors.ts";
+import type { Ending } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
-import type { Ending } from "../../kv/wait.ts";
 import { Lifetime } from "../../session/lifetime.ts";
 import { statusError } from "./errors.ts";
 import { type Decoded, NO_DATA, type Protocol, type Reader, type Request, Status, Xid } from "./protocol.ts";

@@ -2,9 +2,9 @@
 import type { Scheduled } from "../../../environment.ts";
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import { evicted } from "../../coordination/errors.ts";
 import type { ClaimRequest, Grant } from "../../drivers/driver.ts";
-import type { Wait } from "../../kv/wait.ts";
 import type { Connection } from "./connection.ts";
 import { entriesOf, newNodeName, parentMode, type Role, type ZooKeeperDialect } from "./layout.ts";
 import { ANY_VERSION, CreateMode, type Stat, Status } from "./protocol.ts";

@@ -4,9 +4,9 @@
  */
 import { randomUUID } from "node:crypto";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { isRetryable, type Wait } from "../../context/operation-context.ts";
 import { mismatch, outcomeUnknown } from "../../coordination/errors.ts";
 import type { CounterDriver } from "../../drivers/driver.ts";
-import { isRetryable, type Wait } from "../../kv/wait.ts";
 import type { Connection } from "./connection.ts";
 import type { Context } from "./context.ts";
 import { parentMode } from "./layout.ts";

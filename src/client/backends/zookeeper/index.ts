@@ -7,7 +7,7 @@ import type {
   CounterProvider,
   ReadWriteLockProvider,
   SemaphoreProvider,
-} from "../../coordination/neutral.ts";
+} from "../../coordination/interfaces.ts";
 import { createClient } from "../../drivers/client.ts";
 import {
   BACKEND,

@@ -1,5 +1,5 @@
 /** Locks, read-write locks and elections: a queue of sequential znodes, in which each waiter watches its predecessor. */
-import type { ElectedLeader } from "../../coordination/neutral.ts";
+import type { ElectedLeader } from "../../coordination/interfaces.ts";
 import type { ElectionDriver, LeaderClaim, LockDriver } from "../../drivers/driver.ts";
 import type { Connection } from "./connection.ts";
 import { Contender } from "./contender.ts";

@@ -5,7 +5,7 @@
  * moved", keeps a partial frame across reconnects, sends queued requests before the credentials, never times out a
  * silent server, reconnects after `close()`, and treats version 0 in a transaction as "any version".
  */
-import { loadPeer } from "../../../shared/node/peer.ts";
+import { loadPeer } from "../../../shared/node/peer-dependency.ts";
 
 export const Status = {
   ok: 0,

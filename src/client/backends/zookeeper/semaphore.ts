@@ -1,8 +1,8 @@
 /** The semaphore of Curator and kazoo: the first waiter in a queue waits for a free permit, takes it, and leaves. */
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { Wait } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";
 import type { Claim, ClaimRequest, Grant } from "../../drivers/driver.ts";
-import { Wait } from "../../kv/wait.ts";
 import type { Connection } from "./connection.ts";
 import { Contender } from "./contender.ts";
 import type { Context } from "./context.ts";

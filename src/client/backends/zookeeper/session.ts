@@ -5,9 +5,9 @@
 import { randomInt } from "node:crypto";
 import { assert, type QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { type Ending, hasCode, Wait } from "../../context/operation-context.ts";
 import { leaseLost, unavailable } from "../../drivers/errors.ts";
 import { Lease } from "../../drivers/lease.ts";
-import { type Ending, hasCode, Wait } from "../../kv/wait.ts";
 import { longestTickMs } from "./capabilities.ts";
 import { Connection, type Server } from "./connection.ts";
 import { SESSION, statusError } from "./errors.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus } from "../../../errors.ts";
-import { verdictOf } from "../remote/verdict.ts";
+import { verdictOf } from "../remote/classify-failure.ts";
 import { failureOf, failureOfFault } from "./failures.ts";
 
 const HERE = "127.0.0.1:2379";

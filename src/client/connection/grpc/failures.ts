@@ -2,7 +2,7 @@
 import { GrpcStatus } from "../../../errors.ts";
 import type { CallFault } from "../../../shared/grpc/client/client-call.ts";
 import { CallFailure } from "../channel.ts";
-import { overdue, unavailable } from "../unanswered.ts";
+import { overdue, unavailable } from "../no-response.ts";
 
 /** The member's answer is larger than it sends. */
 const RESPONSE_TOO_LARGE = /^grpc: trying to send message larger than max/;

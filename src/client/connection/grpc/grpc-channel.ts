@@ -4,9 +4,9 @@ import type { CallEvents, ClientCall } from "../../../shared/grpc/client/client-
 import type { GrpcClient } from "../../../shared/grpc/client/grpc-client.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
 import { CallFailure, type Channel, type ChannelCall, type OutboundStream, type StreamEvents } from "../channel.ts";
+import { givenUp, unavailable, unreadable, unsendable } from "../no-response.ts";
 import { fromQuorate } from "../no-space.ts";
 import { requestOverClientLimit } from "../request-size.ts";
-import { givenUp, unavailable, unreadable, unsendable } from "../unanswered.ts";
 import { failureOf, failureOfFault } from "./failures.ts";
 import { GrpcStream } from "./grpc-stream.ts";
 

@@ -7,15 +7,15 @@
  */
 import { connect, isIP, type Socket } from "node:net";
 import { GrpcClient } from "../../../shared/grpc/client/grpc-client.ts";
+import { Turn } from "../../../shared/grpc/http2/flush-scheduler.ts";
 import { Slab } from "../../../shared/grpc/http2/slab.ts";
-import { Turn } from "../../../shared/grpc/http2/turn.ts";
 import { checkedSocketPath } from "../../../shared/node/bind.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { addressesOf } from "../../../shared/node/host-addresses.ts";
 import { connectionOver } from "../../../shared/node/network.ts";
 import { CallFailure, type Channel, type Dialler } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
-import { unavailable } from "../unanswered.ts";
+import { unavailable } from "../no-response.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { firstChannel } from "./first-channel.ts";
 import { GrpcChannel } from "./grpc-channel.ts";

@@ -1,7 +1,7 @@
 import type { CallEvents, CallFault, ClientCall } from "../../../shared/grpc/client/client-call.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
 import type { CallFailure, OutboundStream, StreamEvents } from "../channel.ts";
-import { unavailable, unreadable } from "../unanswered.ts";
+import { unavailable, unreadable } from "../no-response.ts";
 import { failureOf, failureOfFault } from "./failures.ts";
 
 /** A stream of a channel over gRPC: messages in and out, replies that wait while it is paused, and its end. */

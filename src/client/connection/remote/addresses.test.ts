@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { AddressedMember } from "./testing/addressed-member.ts";
 import { ScriptedMember } from "./testing/scripted-member.ts";
-import { StoreWorld } from "./testing/store-world.ts";
+import { StoreWorld } from "./testing/store-fixture.ts";
 
 test("a store fails over between the addresses of a name, survives a DNS outage, and finds new addresses", async () => {
   const world = new StoreWorld();

@@ -6,7 +6,7 @@ import * as methods from "../../../shared/wire/methods.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { fromQuorate } from "../no-space.ts";
 import { answered, failure, type ScriptedMember } from "./testing/scripted-member.ts";
-import { putOf, ranged, StoreWorld, wasPut } from "./testing/store-world.ts";
+import { putOf, ranged, StoreWorld, wasPut } from "./testing/store-fixture.ts";
 
 const never = (): Promise<never> => new Promise(() => undefined);
 const throwing = (error: Error) => (): never => {

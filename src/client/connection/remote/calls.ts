@@ -14,14 +14,14 @@ import { CallFailure } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
 import { withQuotaRemedy } from "../no-space.ts";
 import { explainOversize } from "../request-size.ts";
+import type { Limit } from "./call-deadline.ts";
+import { verdictOf } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
-import type { Limit } from "./limit.ts";
 import type { Connected, Member } from "./member.ts";
 import type { Members } from "./members.ts";
 import type { RemoteLimits } from "./options.ts";
 import { failedWrite } from "./unknown-outcome.ts";
-import { verdictOf } from "./verdict.ts";
 
 /**
  * Less is no time for an attempt, ms: what is left goes to one as a whole, and a member that does not answer within it

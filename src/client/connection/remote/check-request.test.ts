@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { putOf, StoreWorld } from "./testing/store-world.ts";
+import { putOf, StoreWorld } from "./testing/store-fixture.ts";
 
 test("a raw request that the encoding would truncate is rejected, also inside a transaction", async () => {
   const world = new StoreWorld();

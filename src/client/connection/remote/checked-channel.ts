@@ -2,7 +2,7 @@ import { GrpcStatus } from "../../../errors.ts";
 import type { RangeRequest, TxnRequest } from "../../../shared/wire/kv.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { CallFailure, type Channel, type ChannelCall, type OutboundStream, type StreamEvents } from "../channel.ts";
-import { unavailable } from "../unanswered.ts";
+import { unavailable } from "../no-response.ts";
 import { type ClusterIdentity, evidenceOfChange } from "./cluster-identity.ts";
 import type { Credentials } from "./credentials.ts";
 

@@ -5,7 +5,7 @@ import * as methods from "../../../shared/wire/methods.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import type { RemoteStore } from "./remote-store.ts";
 import { AddressedMember } from "./testing/addressed-member.ts";
-import { putOf, StoreWorld } from "./testing/store-world.ts";
+import { putOf, StoreWorld } from "./testing/store-fixture.ts";
 
 const GET = rangeRequest("a");
 

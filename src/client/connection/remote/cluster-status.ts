@@ -2,8 +2,8 @@
 import type { Clock } from "../../../environment.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import type { Channel, Dialler } from "../channel.ts";
+import type { Limit } from "./call-deadline.ts";
 import { type Calls, metadataOf } from "./calls.ts";
-import type { Limit } from "./limit.ts";
 
 /** What a member reports about itself. */
 export interface MemberStatus {

@@ -7,7 +7,7 @@ import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { Freshness } from "./freshness.ts";
 import type { RemoteStore } from "./remote-store.ts";
 import { answered } from "./testing/scripted-member.ts";
-import { header, putOf, ranged, StoreWorld, wasPut } from "./testing/store-world.ts";
+import { header, putOf, ranged, StoreWorld, wasPut } from "./testing/store-fixture.ts";
 
 /** A cluster at one revision, and the member that is asked at another; what it was asked for, in order. */
 class Lagging {

@@ -4,7 +4,7 @@ import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { answered, type ScriptedMember } from "./testing/scripted-member.ts";
-import { putOf, ranged, StoreWorld, wasPut } from "./testing/store-world.ts";
+import { putOf, ranged, StoreWorld, wasPut } from "./testing/store-fixture.ts";
 
 const user = { name: "root", password: "secret" };
 

@@ -2,7 +2,7 @@ import { GrpcStatus, type QuorateError } from "../../../errors.ts";
 import { authenticate } from "../../../shared/wire/methods.ts";
 import { CallFailure, type Channel } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
-import type { Limit } from "./limit.ts";
+import type { Limit } from "./call-deadline.ts";
 import type { Connected } from "./member.ts";
 import type { UserCredentials } from "./options.ts";
 

@@ -5,9 +5,9 @@ import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { fromQuorate } from "../no-space.ts";
-import { Listener } from "../testing/heard.ts";
+import { Listener } from "../testing/diagnostics-recorder.ts";
 import { answered } from "./testing/scripted-member.ts";
-import { putOf, StoreWorld, wasPut } from "./testing/store-world.ts";
+import { putOf, StoreWorld, wasPut } from "./testing/store-fixture.ts";
 
 test("a call, each attempt that was repeated, and the states of a store are told of", async () => {
   const world = new StoreWorld();

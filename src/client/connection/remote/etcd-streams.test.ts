@@ -5,9 +5,9 @@ import { GrpcStatus } from "../../../errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { CallFailure } from "../channel.ts";
 import { AddressedMember } from "./testing/addressed-member.ts";
-import { putOf, StoreWorld, watchOf } from "./testing/store-world.ts";
+import { putOf, StoreWorld, watchOf } from "./testing/store-fixture.ts";
 import { WatchCluster } from "./testing/watch-cluster.ts";
-import { heard, response, taking } from "./testing/watch-room.ts";
+import { heard, response, taking } from "./testing/watch-fixture.ts";
 
 test("an idle member keeps its watch stream and reports later progress, and a frozen one loses it", async () => {
   const world = new StoreWorld();

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as methods from "../../../shared/wire/methods.ts";
 import { AddressedMember } from "./testing/addressed-member.ts";
-import { putOf, StoreWorld, watchOf } from "./testing/store-world.ts";
+import { putOf, StoreWorld, watchOf } from "./testing/store-fixture.ts";
 
 class Cluster extends StoreWorld {
   readonly all = [1, 2, 3].map((number) => new AddressedMember(number, this.clock));

@@ -3,8 +3,8 @@
  * wait for it, and only the configured endpoints are considered.
  */
 import type { Clock } from "../../../environment.ts";
-import type { Admission } from "./admission.ts";
 import type { Members } from "./members.ts";
+import type { Admission } from "./verify-cluster.ts";
 
 /** Limits the surveys during a series of elections. */
 const SURVEY_INTERVAL_MS = 1_000;

@@ -3,7 +3,7 @@ import { describe, test } from "node:test";
 import { GrpcStatus } from "../../../errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { failure, type ScriptedMember, type ScriptedStream } from "./testing/scripted-member.ts";
-import { StoreWorld } from "./testing/store-world.ts";
+import { StoreWorld } from "./testing/store-fixture.ts";
 
 /** Answers renewals with a time to live of 9 s, `afterMs` later. */
 function renewing(member: ScriptedMember, world: StoreWorld, afterMs = 0): void {

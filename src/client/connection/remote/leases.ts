@@ -6,10 +6,10 @@ import * as methods from "../../../shared/wire/methods.ts";
 import { storeErrors } from "../errors.ts";
 import { noSpaceOf } from "../no-space.ts";
 import type { LeaseGrant, LeaseRenewal, LeaseState } from "../store.ts";
+import type { Limit } from "./call-deadline.ts";
 import { type CallKind, type Calls, WRITE } from "./calls.ts";
 import type { ClusterIdentity } from "./cluster-identity.ts";
 import { KeepAlives } from "./keep-alives.ts";
-import type { Limit } from "./limit.ts";
 
 /** Answered by the leader, but with the header of the member that was asked. */
 const ASK: CallKind = { isRead: true, needsLeader: true, isCurrent: false };

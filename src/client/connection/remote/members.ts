@@ -12,7 +12,7 @@ import type { Dialler } from "../channel.ts";
 import { type EndpointReport, storeErrors } from "../errors.ts";
 import type { StoreState } from "../store.ts";
 import { Addresses } from "./addresses.ts";
-import type { Limit } from "./limit.ts";
+import type { Limit } from "./call-deadline.ts";
 import { type Connected, type Doubt, Member, type MemberPorts } from "./member.ts";
 import type { RemoteLimits } from "./options.ts";
 

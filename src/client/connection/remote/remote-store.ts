@@ -42,7 +42,7 @@ import type {
   WatchCall,
   WatchRequest,
 } from "../store.ts";
-import { Admission } from "./admission.ts";
+import { type Limit, Limits } from "./call-deadline.ts";
 import { type CallKind, Calls, WRITE } from "./calls.ts";
 import { checkRequest } from "./check-request.ts";
 import { ClusterIdentity } from "./cluster-identity.ts";
@@ -52,10 +52,10 @@ import { Credentials } from "./credentials.ts";
 import { Freshness } from "./freshness.ts";
 import { LeaderRouting } from "./leader-routing.ts";
 import { Leases } from "./leases.ts";
-import { type Limit, Limits } from "./limit.ts";
 import { Members } from "./members.ts";
 import { limitsOf, type RemoteLimits, type RemoteStoreOptions } from "./options.ts";
 import { States } from "./states.ts";
+import { Admission } from "./verify-cluster.ts";
 import { Watches } from "./watches.ts";
 
 const WATCH_CALL: Spec<WatchCall> = { ...is.SIGNAL, background: is.boolean };

@@ -4,7 +4,7 @@ import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { States } from "./states.ts";
 import { answered } from "./testing/scripted-member.ts";
-import { putOf, StoreWorld, wasPut } from "./testing/store-world.ts";
+import { putOf, StoreWorld, wasPut } from "./testing/store-fixture.ts";
 
 test("the states of a store, from the present one to the last", async () => {
   const world = new StoreWorld();

@@ -1,7 +1,7 @@
 import type { QuorateError } from "../../../errors.ts";
 import { CallFailure } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
-import { verdictOf } from "./verdict.ts";
+import { verdictOf } from "./classify-failure.ts";
 
 /**
  * What the caller of a write is told when an attempt failed for good: that it had no effect, and why, or that nobody

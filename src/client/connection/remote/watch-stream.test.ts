@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { ScriptedStream } from "./testing/scripted-member.ts";
-import { watchOf } from "./testing/store-world.ts";
-import { broken, heard, put, response, room, taking } from "./testing/watch-room.ts";
+import { watchOf } from "./testing/store-fixture.ts";
+import { broken, heard, put, response, room, taking } from "./testing/watch-fixture.ts";
 
 describe("progress", () => {
   test("moves the point of resumption, and is told to those who asked", async () => {

@@ -6,7 +6,7 @@ import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { RequestOp, WatchEvent } from "../../../shared/wire/kv.ts";
 import type { Watch, WatchBatch } from "../store.ts";
 import { failure } from "./testing/scripted-member.ts";
-import { putOf, StoreWorld, watchOf } from "./testing/store-world.ts";
+import { putOf, StoreWorld, watchOf } from "./testing/store-fixture.ts";
 import { WatchCluster } from "./testing/watch-cluster.ts";
 
 const STEPS = 120;

@@ -5,8 +5,8 @@ import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { answered, failure, ScriptedMember } from "./testing/scripted-member.ts";
-import { ranged, StoreWorld, watchOf } from "./testing/store-world.ts";
-import { broken, type Creation, heard, put, response, room, taking } from "./testing/watch-room.ts";
+import { ranged, StoreWorld, watchOf } from "./testing/store-fixture.ts";
+import { broken, type Creation, heard, put, response, room, taking } from "./testing/watch-fixture.ts";
 
 describe("a watch", () => {
   test("from now on begins behind the revision of the member that has it in place", async () => {

@@ -16,15 +16,15 @@ import { CallFailure } from "../channel.ts";
 import { historyLost } from "../cluster-change.ts";
 import { storeErrors } from "../errors.ts";
 import type { WatchCall, WatchRequest } from "../store.ts";
+import type { Limit, Limits } from "./call-deadline.ts";
+import { verdictOf } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
-import type { Limit, Limits } from "./limit.ts";
 import type { Connected } from "./member.ts";
 import type { Members } from "./members.ts";
 import type { RemoteLimits } from "./options.ts";
 import { tellsProgressInOrder } from "./progress-order.ts";
 import { RemoteWatch } from "./remote-watch.ts";
-import { verdictOf } from "./verdict.ts";
 import { type Cancellation, WatchStream } from "./watch-stream.ts";
 
 /** After so many silent streams behind each other the time that is granted grows no more: 16 times the first. */

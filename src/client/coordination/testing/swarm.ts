@@ -8,8 +8,8 @@
 import { assert, QuorateError } from "../../../errors.ts";
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import { streamFrom } from "../../../simulator/virtual/random.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { plain } from "../../kv/codec.ts";
-import { hasCode } from "../../kv/wait.ts";
 import { SharedSession } from "../../session/shared-session.ts";
 import { Counter } from "../counter.ts";
 import { Guard } from "../guard.ts";
@@ -20,8 +20,8 @@ import { Mutex } from "../mutex.ts";
 import { RankedElection } from "../ranked-election.ts";
 import { ReadWriteLock } from "../read-write-lock.ts";
 import { Semaphore } from "../semaphore.ts";
+import { FencedResource, Referee, Violation } from "./exclusion-checker.ts";
 import { type Participant, Participants } from "./participants.ts";
-import { FencedResource, Referee, Violation } from "./referee.ts";
 
 const CLIENTS = 4;
 const FAULTS_MS = 40_000;

@@ -8,13 +8,13 @@
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { hasCode } from "../../kv/wait.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { CALLER, type CallerOptions } from "../registry/caller.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import { registry } from "../registry/option-rules.ts";
 import { Callers } from "./callers.ts";
 import { DispatchRelay } from "./dispatch-relay.ts";
-import { isRepeatable } from "./repeatable.ts";
+import { isRepeatable } from "./retryable.ts";
 
 /** Options for `serviceDispatcher` and `serviceInterceptor`: which hosts are services, and how to balance requests. */
 export interface ServiceDispatchOptions extends CallerOptions {

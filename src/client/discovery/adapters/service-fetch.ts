@@ -13,7 +13,7 @@ import { CALLER, type CallerOptions } from "../registry/caller.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import { registry } from "../registry/option-rules.ts";
 import { Callers } from "./callers.ts";
-import { isRepeatable } from "./repeatable.ts";
+import { isRepeatable } from "./retryable.ts";
 
 /** A `fetch` function that treats host names as service names. Close it after use. */
 export interface ServiceFetch extends AsyncDisposable {

@@ -1,7 +1,7 @@
 /**
  * Calls to a service: each goes to an instance that a balancer picks, and elsewhere when it fails and that is safe.
  *
- * Safe means: the call says that it may be made twice (`idempotent`), or it certainly did not arrive (`arrival.ts`).
+ * Safe means: the call says that it may be made twice (`idempotent`), or it certainly did not arrive (`not-delivered.ts`).
  * A call without an instance waits for one, as long as its time lasts. While the store cannot be reached, the instances
  * are those seen last.
  */
@@ -10,14 +10,14 @@ import { checkOptions, pick, type Spec } from "../../../shared/arguments/check.t
 import * as is from "../../../shared/arguments/rules.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { hasCode, onceIfZero, Wait, type WaitOptions } from "../../kv/wait.ts";
+import { hasCode, onceIfZero, Wait, type WaitOptions } from "../../context/operation-context.ts";
 import { BALANCER, type BalancerOptions, balancer } from "../../placement/balance/balancer.ts";
 import type { Balancer, Picked } from "../../placement/balance/policy.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
-import { certainlyNotArrived } from "./arrival.ts";
-import { Bell } from "./bell.ts";
 import { closed, noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
+import { certainlyNotArrived } from "./not-delivered.ts";
+import { Bell } from "./notifier.ts";
 import { callerFilter } from "./option-rules.ts";
 
 /** Load balancing and retry options for a `Caller`. */

@@ -1,5 +1,5 @@
 /**
- * Errors of discovery, beside those of the store, of sessions and of `client/kv/wait.ts`.
+ * Errors of discovery, beside those of the store, of sessions and of `client/context/operation-context.ts`.
  *
  * - `INVALID_ARGUMENT`: what the caller gave cannot be used; the message names it.
  * - `TAKEN`: another session has registered an instance with this id.

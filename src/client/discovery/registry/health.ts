@@ -8,8 +8,8 @@
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { implementation, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { messageOf } from "../../kv/reason.ts";
-import { Wait } from "../../kv/wait.ts";
+import { messageOf } from "../../context/error-message.ts";
+import { Wait } from "../../context/operation-context.ts";
 
 /** A periodic check of whether an instance can serve requests. */
 export interface HealthCheck {

@@ -1,9 +1,9 @@
 /** The state of an instance that this process registers, shared by its `Registration` and a backend's `Publisher`. */
 import type { Clock } from "../../../environment.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { Bell } from "./bell.ts";
 import { Health, type HealthCheck } from "./health.ts";
 import { checkDescription, type InstanceDescription, type InstanceRecord } from "./instance.ts";
+import { Bell } from "./notifier.ts";
 
 /** Keeps a backend's copy of a `LocalInstance` current, and removes it when the instance's signal is aborted. */
 export interface Publisher {

@@ -2,7 +2,7 @@
 import { checkOptions, MISPLACED, nested, pick, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import { released } from "./errors.ts";
 import { type HealthCheck, healthCheck } from "./health.ts";
 import { checkDescription, type InstanceChange, type InstanceDescription, type InstanceState } from "./instance.ts";

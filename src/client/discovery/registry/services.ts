@@ -4,8 +4,8 @@
  * The room `client/discovery/` is for finding each other, on `client/connection/store.ts` alone:
  *
  *     registry/   services.ts ── registration.ts, health.ts    an instance that is to be found
- *        │        roster.ts, instance.ts, keys.ts              what others see of it
- *        │        caller.ts, arrival.ts                        a call that goes to an instance, and elsewhere if it fails
+ *        │        instance-snapshot.ts, instance.ts, keys.ts              what others see of it
+ *        │        caller.ts, not-delivered.ts                        a call that goes to an instance, and elsewhere if it fails
  *     checks/     health checks that need sockets and processes
  *     adapters/   callers as other libraries want them
  *     dns/        the same answers for those who only know DNS
@@ -21,7 +21,8 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions, Store, WatchCall } from "../../connection/store.ts";
-import { follow } from "../../kv/follow.ts";
+import { Wait } from "../../context/operation-context.ts";
+import { follow } from "../../kv/list-and-watch.ts";
 import {
   comparison,
   deleteOp,
@@ -32,7 +33,6 @@ import {
   rangeAt,
   rangeRequest,
 } from "../../kv/requests.ts";
-import { Wait } from "../../kv/wait.ts";
 import type { RegistrySessions } from "../../session/session.ts";
 import type { Caller, CallerOptions } from "./caller.ts";
 import {
@@ -46,10 +46,10 @@ import {
 } from "./discovery.ts";
 import { noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
+import { decodeOrder, encodeOrder, rosterOf } from "./instance-snapshot.ts";
 import { ALL_SERVICES, serviceKey, servicePrefix } from "./keys.ts";
 import { FILTER } from "./option-rules.ts";
 import { REGISTER, type RegisterOptions, Registration } from "./registration.ts";
-import { decodeOrder, encodeOrder, rosterOf } from "./roster.ts";
 import { StorePublisher } from "./store-publisher.ts";
 
 /**

@@ -1,8 +1,8 @@
 /** Message bodies and headers on a broker. There is no envelope, so native clients can read and write them. */
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { reasonOf } from "../../context/error-message.ts";
 import { type Codec, plain } from "../../kv/codec.ts";
-import { reasonOf } from "../../kv/reason.ts";
 
 /**
  * Bytes are copied, because the caller may reuse its buffer before the message is written.

@@ -1,9 +1,9 @@
 /** The settlement state of a message received from a broker. */
 import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
-import { reasonOf } from "../../kv/reason.ts";
+import { reasonOf } from "../../context/error-message.ts";
 import { endsDelivery, fenced } from "../../work/errors.ts";
-import type { ReceivedMessage } from "../../work/neutral.ts";
+import type { ReceivedMessage } from "../../work/interfaces.ts";
 import { REDELIVER } from "../../work/option-rules.ts";
 
 export type Settlement =

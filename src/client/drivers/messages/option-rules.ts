@@ -8,7 +8,7 @@ import type {
   MessageQueueOptions,
   MessageSendOptions,
   MessageTopicOptions,
-} from "../../work/neutral.ts";
+} from "../../work/interfaces.ts";
 import { messageHeaders, prefetchCount } from "../../work/option-rules.ts";
 import { PROCESSING } from "../../work/queue/processor.ts";
 import { PUBLISH, type PublishOptions } from "../../work/topics/publisher.ts";

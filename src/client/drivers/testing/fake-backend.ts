@@ -5,7 +5,7 @@ import type { VirtualProcess } from "../../../simulator/virtual/process.ts";
 import { MemoryWorld } from "../../connection/testing/memory-world.ts";
 import { type Capabilities, storeCapabilities } from "../../coordination/capabilities.ts";
 import { outcomeUnknown } from "../../coordination/errors.ts";
-import type { ElectedLeader } from "../../coordination/neutral.ts";
+import type { ElectedLeader } from "../../coordination/interfaces.ts";
 import type { RateLimiterOptions } from "../../coordination/rate-limiter.ts";
 import { type ClientOf, createClient } from "../client.ts";
 import type {

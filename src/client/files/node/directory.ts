@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { badValue, checkOptions, invalidArgument, type Spec, STRICT } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { borrowingStorages } from "../borrowing.ts";
+import { borrowingStorages } from "../buffer-reuse.ts";
 import { checkFolder, checkObjectName, isObjectName } from "../object-names.ts";
 import type { FileStorage, StorageCall, StorageRead, StorageWrite, StoredObject } from "../storage.ts";
 import { assertOnGlusterFs } from "./mount.ts";

@@ -11,7 +11,7 @@ import type { Store } from "../../connection/store.ts";
 import { getOp, isAbsent, putOp, rangeAt } from "../../kv/requests.ts";
 import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
-import { Archive } from "./archive.ts";
+import { Archive } from "./outcome-log.ts";
 import { encodeRecord, outcomeKey, outcomeRecordOf } from "./records.ts";
 
 /** Retention of an outcome while a participant may still hold a prepared branch. */

@@ -1,10 +1,10 @@
 /** What a commit protocol provides for one attempt of a transaction, and the implementation for two-phase commit. */
 
 import type { Store } from "../../connection/store.ts";
-import type { Wait } from "../../kv/wait.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import type { NameParts } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
-import type { Party } from "./party.ts";
+import type { Party } from "./participant-adapter.ts";
 import type { RecordedVote } from "./records.ts";
 import type { Recovery } from "./recovery.ts";
 import type { Slot, Slots } from "./slots.ts";

@@ -12,17 +12,17 @@ import { byteString } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import { plain } from "../../kv/codec.ts";
 import { entries } from "../../kv/pages.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
 import { contradiction, notFound, notPrepared } from "../errors.ts";
 import { type NameParts, partsOf, transactionName } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
 import { BRANCHES } from "../store/layout.ts";
 import { IN_DOUBT_RETENTION_MS } from "./abort-log.ts";
-import type { Realm } from "./realm.ts";
+import type { Realm } from "./coordinator-id.ts";
 import {
   AUDIT,
   type AuditEntry,

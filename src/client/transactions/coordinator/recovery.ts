@@ -4,7 +4,7 @@
  * The invariant (docs/internals/transactions.md). A transaction is committed if, and only if, its slot's record says so, and
  * the record says so only because of a write of the session that owned the slot, made while it owned it. Therefore:
  *
- * 1. A decision hangs on the lease of the owner's session (`client/session/settled-writes.ts`): none comes after the owner's
+ * 1. A decision hangs on the lease of the owner's session (`client/session/exactly-once-writer.ts`): none comes after the owner's
  *    key, which hangs on it, too, is gone.
  * 2. A slot is taken over by a write that compares both: the owner's key is gone, and the slot is as it was read. From
  *    then on the former owner's writes are refused, since they compare the slot.
@@ -21,13 +21,13 @@ import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
+import { hasCode, isRetryable } from "../../context/operation-context.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { hasCode, isRetryable } from "../../kv/wait.ts";
 import { leaseOfSlot, type NameParts, partsOf, transactionName } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { Epoch, Outcome } from "../protocol/machine.ts";
-import type { Archive } from "./archive.ts";
-import type { Realm } from "./realm.ts";
+import type { Realm } from "./coordinator-id.ts";
+import type { Archive } from "./outcome-log.ts";
 import { encodeRecord, OWNERS, ownerKey, SLOTS, type SlotRecord, slotKey, slotRecordOf } from "./records.ts";
 import type { Slots } from "./slots.ts";
 import { machineOf } from "./two-phase-run.ts";

@@ -5,14 +5,14 @@
  *                                                    ─ no ──▶ SlotTaken              others decide now, or an operator
  *     note  ──▶ goes with the next write, or alone after a while
  *
- * Writes are made through the session (`client/session/combiner.ts`): their outcomes become known, those of many slots leave
+ * Writes are made through the session (`client/session/txn-batcher.ts`): their outcomes become known, those of many slots leave
  * together, and none comes late when the lease is gone.
  */
 import type { Scheduled } from "../../../environment.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { comparison, getOp, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import type { Combiner } from "../../session/combiner.ts";
+import type { Combiner } from "../../session/txn-batcher.ts";
 import { encodeRecord, type SlotRecord, slotRecordOf } from "./records.ts";
 
 /** The key is not as its owner wrote it last: the slot was taken away. */

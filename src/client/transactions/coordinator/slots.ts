@@ -10,13 +10,13 @@
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { isAbsent, putOp } from "../../kv/requests.ts";
-import { Combiner } from "../../session/combiner.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
+import { Combiner } from "../../session/txn-batcher.ts";
 import { slotName, transactionName } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
 import type { TwoPhaseCoordinatorState } from "../protocol/two-phase/contract.ts";
 import { AbortLog } from "./abort-log.ts";
-import type { Realm } from "./realm.ts";
+import type { Realm } from "./coordinator-id.ts";
 import { MARKS, ownerKey, type SlotRecord, slotKey } from "./records.ts";
 import { SlotLog } from "./slot-log.ts";
 import { machineOf, type RunningSlot } from "./two-phase-run.ts";

@@ -15,7 +15,7 @@
 import type { Clock, Random, Scheduled } from "../../../environment.ts";
 import { GrpcStatus, QuorateError, unreachable } from "../../../errors.ts";
 import { Backoff } from "../../connection/backoff.ts";
-import { hasCode } from "../../kv/wait.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import type { TransactionName } from "../participant.ts";
 import type { Effect, Epoch, Outcome, Step } from "../protocol/machine.ts";
 import { wakeAt } from "../protocol/machine.ts";
@@ -27,7 +27,7 @@ import type {
 } from "../protocol/two-phase/contract.ts";
 import { type TwoPhaseCoordinator, twoPhaseCoordinator } from "../protocol/two-phase/coordinator.ts";
 import type { AbortLog } from "./abort-log.ts";
-import { type Party, voteFailure } from "./party.ts";
+import { type Party, voteFailure } from "./participant-adapter.ts";
 import type { RecordedTransaction, RecordedVote, SlotRecord } from "./records.ts";
 import { type SlotLog, SlotTaken } from "./slot-log.ts";
 

@@ -7,7 +7,7 @@
 
 import { nodeClock } from "../../../shared/node/clock.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import type { TransactionName, TransactionRecords } from "../participant.ts";
 import { inBatches, RecordBatches, type Replacement } from "../record-batches.ts";
 import { checkTransactionName, permissionDenied, settings } from "./errors.ts";

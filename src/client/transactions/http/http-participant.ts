@@ -14,7 +14,7 @@ import { checkOptions, invalidArgument, required, type Spec } from "../../../sha
 import { jsonValue } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode } from "../../kv/wait.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { participantName } from "../names.ts";
 import type {
   Branch,

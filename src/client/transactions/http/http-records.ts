@@ -3,7 +3,7 @@
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { describe } from "../../../shared/arguments/describe.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode } from "../../kv/wait.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import type { TransactionName, TransactionRecords } from "../participant.ts";
 import { inBatches } from "../record-batches.ts";
 import { badAnswer } from "./errors.ts";

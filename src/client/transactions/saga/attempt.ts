@@ -12,8 +12,8 @@
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { stringifyResult } from "../../../shared/arguments/result.ts";
-import { messageOf } from "../../kv/reason.ts";
-import { hasCode } from "../../kv/wait.ts";
+import { messageOf } from "../../context/error-message.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import type { CompensationContext, Step } from "./plan.ts";
 import type { Begin, Happening } from "./transitions.ts";
 

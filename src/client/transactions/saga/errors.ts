@@ -1,5 +1,5 @@
 /**
- * Errors of sagas, beside those of the store, of `client/kv/wait.ts` and of `client/work/errors.ts`.
+ * Errors of sagas, beside those of the store, of `client/context/operation-context.ts` and of `client/work/errors.ts`.
  *
  * - `SAGA_COMPENSATED`: it did not come to its end, and what its steps had done is undone; the message says why.
  * - `SAGA_STUCK`: a step that has to succeed did not, in all its attempts: an operator has to look.

@@ -7,9 +7,9 @@ import type { TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { isResponseLost } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { follow } from "../../kv/follow.ts";
+import { isRetryable, onceIfZero, Wait } from "../../context/operation-context.ts";
+import { follow } from "../../kv/list-and-watch.ts";
 import { comparison, getOp, isAbsent, putOp, rangeAt } from "../../kv/requests.ts";
-import { isRetryable, onceIfZero, Wait } from "../../kv/wait.ts";
 import { clusterWait } from "../../session/cluster-wait.ts";
 import { sagaCompensated, sagaStuck, sagaUnknown } from "./errors.ts";
 import {

@@ -16,7 +16,7 @@
  * processes' clocks: a saga's time limit is counted by the clock of who has it.
  *
  *     plan.ts ─── transitions.ts (pure) ─── record.ts          what, what next, the log
- *     sagas.ts ── crew.ts ── run.ts ── attempt.ts              defined, claimed, gone on with, called
+ *     sagas.ts ── saga-runner.ts ── run.ts ── attempt.ts              defined, claimed, gone on with, called
  *     handle.ts, operations.ts                                 seen from elsewhere; what operators do
  */
 
@@ -27,16 +27,16 @@ import { period } from "../../../shared/arguments/times.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { identifier } from "../../kv/names.ts";
-import { Stamps } from "../../kv/stamps.ts";
+import { Stamps } from "../../kv/ordered-ids.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
 import { Ledger } from "../ownership.ts";
-import { Crew, createUnowned } from "./crew.ts";
 import { SagaHandle } from "./handle.ts";
 import { SagaOperations } from "./operations.ts";
 import type { SagaPlan } from "./plan.ts";
 import { SagaKeys, type SagaRecord } from "./record.ts";
 import { MOST_RECORD } from "./run.ts";
+import { Crew, createUnowned } from "./saga-runner.ts";
 
 /** Timeout, retention and concurrency settings of a saga type. */
 export interface SagaOptions {

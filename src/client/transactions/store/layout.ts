@@ -12,7 +12,7 @@
  */
 
 import type { ByteString, KeyValue, LeaseId } from "../../../shared/wire/kv.ts";
-import type { KeyRange } from "../../kv/follow.ts";
+import type { KeyRange } from "../../kv/list-and-watch.ts";
 import { NO_END, prefixRange } from "../../kv/requests.ts";
 import { malformed } from "../errors.ts";
 import type { TransactionName } from "../participant.ts";

@@ -20,8 +20,9 @@ import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, Compare, KeyValue, LeaseId, RequestOp, TxnResult } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import type { KeyRange } from "../../kv/follow.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import { isWithin } from "../../kv/key-range.ts";
+import type { KeyRange } from "../../kv/list-and-watch.ts";
 import {
   comparison,
   deleteOp,
@@ -33,7 +34,6 @@ import {
   rangeAt,
   rangeRequest,
 } from "../../kv/requests.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
 import { conflict, transactionOver } from "../errors.ts";
 import type { Branch, PreparedVote, TransactionName } from "../participant.ts";
 import {
@@ -50,7 +50,7 @@ import {
   writeLock,
   writeLocks,
 } from "./layout.ts";
-import { momentOf } from "./one-moment.ts";
+import { momentOf } from "./validate-reads.ts";
 
 /** How long a pessimistic transaction waits for a lock, unless told otherwise, ms. */
 const DEFAULT_LOCK_TIMEOUT_MS = 5_000;

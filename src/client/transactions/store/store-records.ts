@@ -5,8 +5,8 @@
 
 import type { RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
+import { Wait } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isAbsent, prefixEnd, putOp, rangeRequest } from "../../kv/requests.ts";
-import { Wait } from "../../kv/wait.ts";
 import type { TransactionName, TransactionRecords } from "../participant.ts";
 import { inBatches, RecordBatches, type Replacement } from "../record-batches.ts";
 import { RECORDS, recordKey } from "./layout.ts";

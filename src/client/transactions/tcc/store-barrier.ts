@@ -10,11 +10,11 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
 import { bytesOf } from "../../../shared/wire/byte-string.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import type { Encoded } from "../../kv/codec.ts";
 import type { Kv } from "../../kv/kv.ts";
 import { keyPart, namePrefix } from "../../kv/names.ts";
 import { TRANSACTION, type Transaction, type TransactionOptions } from "../../kv/transaction.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
 import { brokenRow, type CallBarrier, cancelledBefore, type Passed, partsOfKey } from "./barrier.ts";
 

@@ -2,7 +2,7 @@
 
 import type { Clock, Random } from "../../../environment.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { Wait } from "../../kv/wait.ts";
+import { Wait } from "../../context/operation-context.ts";
 
 /** All that three-phase commit needs from its process. */
 export interface Ports {

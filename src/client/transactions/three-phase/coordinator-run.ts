@@ -3,7 +3,7 @@
 import { assert } from "../../../errors.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { Ballot, Commit } from "../coordinator/attempt.ts";
-import type { Party } from "../coordinator/party.ts";
+import type { Party } from "../coordinator/participant-adapter.ts";
 import type { RecordedVote } from "../coordinator/records.ts";
 import type { Ending } from "../coordinator/two-phase-run.ts";
 import { conflict } from "../errors.ts";

@@ -1,10 +1,10 @@
 /** Starts a client's three-phase transactions. They need no session, and write no decision to its cluster. */
 
-import { hasCode, type Wait } from "../../kv/wait.ts";
-import type { Archive } from "../coordinator/archive.ts";
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import type { Attempt, Ballot, Commit } from "../coordinator/attempt.ts";
-import { voteFailure } from "../coordinator/party.ts";
-import type { Realm } from "../coordinator/realm.ts";
+import type { Realm } from "../coordinator/coordinator-id.ts";
+import type { Archive } from "../coordinator/outcome-log.ts";
+import { voteFailure } from "../coordinator/participant-adapter.ts";
 import type { RecordedVote } from "../coordinator/records.ts";
 import type { Ending } from "../coordinator/two-phase-run.ts";
 import { threePhaseName } from "../names.ts";

@@ -1,7 +1,7 @@
 /** Finds and calls participants by name, for the duration of one recovery pass or operator request. */
 
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, type Wait } from "../../kv/wait.ts";
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import { isThreePhase, KV } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";

@@ -3,7 +3,7 @@
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { Wait } from "../../kv/wait.ts";
+import { Wait } from "../../context/operation-context.ts";
 import { Closing } from "../closing.ts";
 import { RESOLVE, type ResolveOptions, type TransactionView } from "../coordinator/operations.ts";
 import type { Recovered } from "../coordinator/recovery.ts";

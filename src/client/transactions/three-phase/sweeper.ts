@@ -1,7 +1,7 @@
 /** Finds the three-phase transactions that need recovery, once or at intervals. */
 
 import type { Scheduled } from "../../../environment.ts";
-import { type Ending, Wait } from "../../kv/wait.ts";
+import { type Ending, Wait } from "../../context/operation-context.ts";
 import { eachOf, type Recovered } from "../coordinator/recovery.ts";
 import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";

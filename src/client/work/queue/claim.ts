@@ -4,11 +4,11 @@
  */
 import type { QuorateError } from "../../../errors.ts";
 import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
-import { Handlers } from "../../kv/handlers.ts";
+import { Handlers } from "../../context/listeners.ts";
+import type { Ending } from "../../context/operation-context.ts";
 import { deleteOp, isCreatedAt } from "../../kv/requests.ts";
-import type { Ending } from "../../kv/wait.ts";
-import type { Combiner, Step, Stepped } from "../../session/combiner.ts";
 import type { Session } from "../../session/session.ts";
+import type { Combiner, Step, Stepped } from "../../session/txn-batcher.ts";
 import { fenced } from "../errors.ts";
 
 export class Claim implements Ending {

@@ -1,9 +1,9 @@
 /** Claims the messages and message groups that a search has found, and counts delivery attempts. */
 import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
+import { TOKEN_LENGTH } from "../../kv/ordered-ids.ts";
 import { getOp, isAbsent, isCreatedAt, putOp, putRequest, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { TOKEN_LENGTH } from "../../kv/stamps.ts";
-import type { Combiner, Stepped } from "../../session/combiner.ts";
 import { isRefusal } from "../../session/errors.ts";
+import type { Combiner, Stepped } from "../../session/txn-batcher.ts";
 import { Claim } from "./claim.ts";
 import type { Found } from "./delivery.ts";
 import { decodeAny } from "./envelope.ts";

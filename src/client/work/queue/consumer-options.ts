@@ -2,7 +2,7 @@ import type { Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import type { Wait } from "../../kv/wait.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { pollInterval, prefetchCount } from "../option-rules.ts";
 import type { Layout } from "./layout.ts";

@@ -11,11 +11,11 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { Backoff } from "../../connection/backoff.ts";
-import { reasonOf } from "../../kv/reason.ts";
+import { reasonOf } from "../../context/error-message.ts";
+import { Wait } from "../../context/operation-context.ts";
 import { comparison, putOp } from "../../kv/requests.ts";
-import { Wait } from "../../kv/wait.ts";
-import { MAX_STEPS, sharedCombiner } from "../../session/combiner.ts";
 import type { Session } from "../../session/session.ts";
+import { MAX_STEPS, sharedCombiner } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
 import { firstReceive, RECEIVE } from "../option-rules.ts";
 import type { Claim } from "./claim.ts";
@@ -23,14 +23,14 @@ import type { Claimed, ClaimedMessage } from "./claimer.ts";
 import { CONSUMER, type ConsumerOptions, type ConsumerParts, type ReceiveOptions } from "./consumer-options.ts";
 import { Delivery, type DeliveryParts, type Ended } from "./delivery.ts";
 import { Inbox } from "./inbox.ts";
-import { Lanes } from "./lanes.ts";
-import { type Begun, runLine } from "./line-run.ts";
+import { turnIn } from "./last-attempts.ts";
+import { type Begun, runLine } from "./message-group.ts";
+import { followWakes } from "./notifications.ts";
+import { Lanes } from "./partitions.ts";
 import { PauseState } from "./pause.ts";
 import { Polling } from "./polling.ts";
 import { promote } from "./promotion.ts";
-import { Search } from "./search.ts";
-import { turnIn } from "./turns.ts";
-import { followWakes } from "./wakes.ts";
+import { Search } from "./scanner.ts";
 
 export type { ConsumerOptions, ReceiveOptions };
 

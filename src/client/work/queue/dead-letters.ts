@@ -7,12 +7,12 @@ import type { ByteString, KeyValue, RangeRequest } from "../../../shared/wire/kv
 import type { ReadOptions } from "../../connection/store.ts";
 import { bytes } from "../../kv/codec.ts";
 import { keyPart } from "../../kv/names.ts";
+import { Stamps } from "../../kv/ordered-ids.ts";
 import { entries } from "../../kv/pages.ts";
 import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
-import { Stamps } from "../../kv/stamps.ts";
 import { clusterWait } from "../../session/cluster-wait.ts";
-import { Combiner } from "../../session/combiner.ts";
 import type { SessionSource } from "../../session/session.ts";
+import { Combiner } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
 import { decodeStored, encodeStored } from "./envelope.ts";
 import { type Layout, tokenOf } from "./layout.ts";

@@ -3,9 +3,9 @@
  * consumer deletes it only after reading it, so no claim goes unnoticed.
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
-import { follow } from "../../kv/follow.ts";
+import { follow } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import type { Combiner } from "../../session/combiner.ts";
+import type { Combiner } from "../../session/txn-batcher.ts";
 import { Claim } from "./claim.ts";
 import type { ClaimedMessage } from "./claimer.ts";
 import { decodeAny } from "./envelope.ts";

@@ -1,7 +1,7 @@
 /** Where a queue keeps what; `docs/internals/work.md` says why. All below `queue/<name>//`. */
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { hex, moment, momentOf, TOKEN_LENGTH } from "../../kv/stamps.ts";
+import { hex, moment, momentOf, TOKEN_LENGTH } from "../../kv/ordered-ids.ts";
 import { murmur3 } from "../../placement/murmur3.ts";
 
 export const LOWEST_PRIORITY = 9;

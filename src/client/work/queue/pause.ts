@@ -5,8 +5,8 @@
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
-import type { Wait } from "../../kv/wait.ts";
 
 export class PauseState {
   readonly #store: Store;

@@ -1,6 +1,6 @@
 /** Decides when an idle consumer searches without a wake-up: for delayed messages, expired claims and work to steal. */
 import type { Store } from "../../connection/store.ts";
-import type { Lanes } from "./lanes.ts";
+import type { Lanes } from "./partitions.ts";
 
 const PROMOTION_SLACK_MS = 2;
 /** Every fifth poll covers all partitions, because their owners may be busy. */

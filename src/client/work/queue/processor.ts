@@ -4,13 +4,13 @@ import { checkOptions, MISPLACED, type Spec } from "../../../shared/arguments/ch
 import * as is from "../../../shared/arguments/rules.ts";
 import { type RetryPolicy, retryDelayMs, retryPolicy } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { endOf, type WorkHost } from "../../kv/end-of.ts";
-import { reasonOf } from "../../kv/reason.ts";
-import { Wait } from "../../kv/wait.ts";
+import { endOf, type WorkHost } from "../../context/background.ts";
+import { reasonOf } from "../../context/error-message.ts";
+import { Wait } from "../../context/operation-context.ts";
 import { endsDelivery } from "../errors.ts";
+import { Pace } from "./adaptive-prefetch.ts";
 import type { ConsumerOptions } from "./consumer.ts";
 import type { Delivery } from "./delivery.ts";
-import { Pace } from "./pace.ts";
 
 export interface ProcessorOptions extends ConsumerOptions {
   /** Maximum number of concurrent handlers; default 1. */

@@ -2,11 +2,11 @@
 
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
+import type { Wait } from "../../context/operation-context.ts";
 import { keyPart } from "../../kv/names.ts";
+import { moment, Stamps } from "../../kv/ordered-ids.ts";
 import { deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { moment, Stamps } from "../../kv/stamps.ts";
-import type { Wait } from "../../kv/wait.ts";
-import type { Combiner, Stepped } from "../../session/combiner.ts";
+import type { Combiner, Stepped } from "../../session/txn-batcher.ts";
 import { decodeAny, encodeStored } from "./envelope.ts";
 import { type Layout, placeOf, tokenOf } from "./layout.ts";
 import { type EntryPlace, entryOf } from "./sender.ts";

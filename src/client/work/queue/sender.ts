@@ -13,21 +13,21 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { delay } from "../../../shared/arguments/times.ts";
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import { identifier, keyPart } from "../../kv/names.ts";
+import { Stamps } from "../../kv/ordered-ids.ts";
 import { deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeRequest } from "../../kv/requests.ts";
-import { Stamps } from "../../kv/stamps.ts";
-import { hasCode, type Wait } from "../../kv/wait.ts";
-import { Combiner, MOST_OPS, type News, type Stepped } from "../../session/combiner.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases, type TtlLeases } from "../../session/ttl-leases.ts";
+import { Combiner, MOST_OPS, type News, type Stepped } from "../../session/txn-batcher.ts";
 import { type Chunks, isChunked, putChunks } from "../chunks.ts";
 import { messageHeaders } from "../option-rules.ts";
+import { Room } from "./capacity.ts";
 import { type Envelope, encodeStored } from "./envelope.ts";
 import { Handoff } from "./handoff.ts";
 import { type Layout, LOWEST_PRIORITY, placeOf } from "./layout.ts";
-import { Room } from "./room.ts";
 
 /** Options of `Queue.send` and `Queue.sendAll`. */
 export interface SendOptions extends CallOptions {

@@ -2,8 +2,8 @@
 import { bytesOf } from "../../../shared/wire/byte-string.ts";
 import type { KeyValue, RangeRequest } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { deleteOp, isCreatedAt, prefixEnd, rangeRequest } from "../../kv/requests.ts";
-import { hasCode } from "../../kv/wait.ts";
 import { readChunks } from "../chunks.ts";
 import { decodeStored } from "../queue/envelope.ts";
 import { type Layout, tokenOf } from "../queue/layout.ts";

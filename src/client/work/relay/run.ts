@@ -7,11 +7,11 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { endOf } from "../../kv/end-of.ts";
-import { reasonOf } from "../../kv/reason.ts";
-import { hasCode, isRetryable, Wait } from "../../kv/wait.ts";
+import { endOf } from "../../context/background.ts";
+import { reasonOf } from "../../context/error-message.ts";
+import { hasCode, isRetryable, Wait } from "../../context/operation-context.ts";
 import { endsDelivery } from "../errors.ts";
-import type { MessageProcessor } from "../neutral.ts";
+import type { MessageProcessor } from "../interfaces.ts";
 import type { DelayedMessage, Relayed, RelaySource, SourceMessage } from "./source.ts";
 import { type RelayTarget, type Send, senderTo } from "./target.ts";
 

@@ -2,7 +2,7 @@
 import type { Clock } from "../../../environment.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { outsideTrace } from "../../telemetry/tracing.ts";
-import type { MessageQueue, MessageTopic } from "../neutral.ts";
+import type { MessageQueue, MessageTopic } from "../interfaces.ts";
 import { DEFAULT_PRIORITY } from "../queue/sender.ts";
 import type { Relayed } from "./source.ts";
 

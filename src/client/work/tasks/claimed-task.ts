@@ -1,15 +1,15 @@
 /** A task that a worker has claimed: collects its history, and commits its outcome. */
 import type { ByteString, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { deleteOp, putOp, rangeRequest } from "../../kv/requests.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
 import type { Delivery } from "../queue/delivery.ts";
+import type { EndedRecord } from "./completion-watcher.ts";
 import type { TaskReference } from "./dependencies.ts";
-import type { EndedRecord } from "./endings.ts";
 import { finishWrites, historyOfJob } from "./history.ts";
-import type { TaskPlace } from "./place.ts";
 import { encodeOpen, type History, type Job, limitPart, type OpenRecord } from "./record.ts";
 import { toTaskError, withFailure } from "./task-error.ts";
+import type { TaskPlace } from "./type-context.ts";
 
 /** Additional writes that are committed with a task's final record. */
 export interface Ending {

@@ -14,12 +14,12 @@ import { ignoringFalsy, invalidArgument, type Rule } from "../../../shared/argum
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
+import { hasCode, Wait } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
-import { hasCode, Wait } from "../../kv/wait.ts";
-import type { EndedRecord, Endings } from "./endings.ts";
+import type { EndedRecord, Endings } from "./completion-watcher.ts";
 import { resultOf } from "./outcome.ts";
 import { decodeRecord, TaskKeys, type TaskRecord } from "./record.ts";
 

@@ -1,6 +1,6 @@
 /** Errors of tasks. `docs/errors.md` describes the codes. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { hasCode } from "../../kv/wait.ts";
+import { hasCode } from "../../context/operation-context.ts";
 
 /**
  * Whether nothing gets better with time for who looks after others' tasks: one that cannot be read was written by somebody else

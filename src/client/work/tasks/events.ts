@@ -1,7 +1,7 @@
 /** The events of a task worker. The client also runs outside Node, so this does not use `EventEmitter`. */
 import * as is from "../../../shared/arguments/rules.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
-import { reasonOf } from "../../kv/reason.ts";
+import { reasonOf } from "../../context/error-message.ts";
 
 /** Emitted after a task's result is committed. */
 export interface TaskCompleted {

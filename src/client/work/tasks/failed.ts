@@ -3,15 +3,15 @@ import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../share
 import * as is from "../../../shared/arguments/rules.ts";
 import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { Wait } from "../../context/operation-context.ts";
 import { comparison, deleteOp, getOp, prefixEnd, rangeAt } from "../../kv/requests.ts";
-import { Wait } from "../../kv/wait.ts";
 import { clusterWait } from "../../session/cluster-wait.ts";
 import { taskUnknown } from "./errors.ts";
 import { decodeHistory, readInput } from "./history.ts";
 import { listTasks } from "./list.ts";
 import { pageOfTasks } from "./page.ts";
-import type { TaskPlace } from "./place.ts";
 import { decodeRecord, type History, type Job } from "./record.ts";
+import type { TaskPlace } from "./type-context.ts";
 
 /** Selects the tasks of `retryFailed` and `removeFailed`. */
 export interface FailedTasksOptions extends CallOptions {

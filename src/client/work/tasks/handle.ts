@@ -4,10 +4,10 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, Compare, KeyValue, RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { hasCode, onceIfZero, Wait } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
-import { follow } from "../../kv/follow.ts";
+import { follow } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { hasCode, onceIfZero, Wait } from "../../kv/wait.ts";
 import { clusterWait } from "../../session/cluster-wait.ts";
 import { begunTimes } from "../queue/claimer.ts";
 import { residueOps } from "../queue/sender.ts";
@@ -16,9 +16,9 @@ import { taskCancelled, taskFailed, taskUnknown } from "./errors.ts";
 import { removeTask, retryTask } from "./failed.ts";
 import { decodeHistory, finishWrites, readInput, readOpenHistory } from "./history.ts";
 import { resultOf } from "./outcome.ts";
-import type { TaskPlace } from "./place.ts";
 import { decodeRecord, type History, limitPart, type OpenRecord, type TaskRecord } from "./record.ts";
 import type { AttemptFailure } from "./task-error.ts";
+import type { TaskPlace } from "./type-context.ts";
 
 /** A task's state. `blocked`: by dependencies or per-key limits. `waiting`: for a worker, a delay or a retry. `reason`: why the last attempt failed. */
 export type TaskStatus<Out> =

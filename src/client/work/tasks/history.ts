@@ -7,16 +7,16 @@
  */
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
+import { hasCode, type Wait } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
+import { hex } from "../../kv/ordered-ids.ts";
 import { getOp, putOp, rangeAt } from "../../kv/requests.ts";
-import { hex } from "../../kv/stamps.ts";
-import { hasCode, type Wait } from "../../kv/wait.ts";
 import { readChunks } from "../chunks.ts";
 import { decodeStored } from "../queue/envelope.ts";
+import type { EndedRecord } from "./completion-watcher.ts";
 import { decodeBlocked, type TaskReference } from "./dependencies.ts";
-import type { EndedRecord } from "./endings.ts";
-import type { TaskPlace } from "./place.ts";
 import { encodeJson, type History, type Job, LARGEST_INLINE, type OpenRecord, type TaskKeys } from "./record.ts";
+import type { TaskPlace } from "./type-context.ts";
 
 /** Only failed tasks retain larger inputs and dependency lists, which a retry needs. */
 const MAX_INPUT_BYTES = 4_096;

@@ -6,8 +6,8 @@ import { bytes } from "../../kv/codec.ts";
 import { textOfPart } from "../../kv/names.ts";
 import { entries } from "../../kv/pages.ts";
 import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
-import type { TaskPlace } from "./place.ts";
 import { decodeRecord, type OpenRecord, type TaskRecord } from "./record.ts";
+import type { TaskPlace } from "./type-context.ts";
 
 /** The state of a task. */
 export type TaskState = "blocked" | "waiting" | "running" | "done" | "failed" | "cancelled";

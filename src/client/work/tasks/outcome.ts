@@ -1,7 +1,7 @@
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { rangeRequest } from "../../kv/requests.ts";
-import type { EndedRecord } from "./endings.ts";
+import type { EndedRecord } from "./completion-watcher.ts";
 import { taskUnknown } from "./errors.ts";
 import { type TaskKeys } from "./record.ts";
 

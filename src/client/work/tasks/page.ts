@@ -3,15 +3,15 @@ import { badValue, checkOptions, nullable, type Spec } from "../../../shared/arg
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../../connection/store.ts";
+import { Wait } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { textOfPart } from "../../kv/names.ts";
 import { getOp, prefixEnd, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { Wait } from "../../kv/wait.ts";
 import { decodeAny } from "../queue/envelope.ts";
 import { LOWEST_PRIORITY, tokenOf } from "../queue/layout.ts";
 import { type Listed, summarize, type TaskState, type TaskSummary, taskState } from "./list.ts";
-import type { TaskPlace } from "./place.ts";
 import { decodeRecord } from "./record.ts";
+import type { TaskPlace } from "./type-context.ts";
 
 /** Options of `TaskType.page`. */
 export interface TaskPageOptions extends CallOptions {

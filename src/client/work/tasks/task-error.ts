@@ -1,6 +1,6 @@
 /** Converts thrown values to JSON of bounded size. */
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
-import { reasonOf } from "../../kv/reason.ts";
+import { reasonOf } from "../../context/error-message.ts";
 
 /** A stored copy of an error. Long texts and deep chains of causes are truncated. */
 export interface TaskError {

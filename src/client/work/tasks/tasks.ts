@@ -16,26 +16,26 @@ import { checkOptions, invalidArgument } from "../../../shared/arguments/check.t
 import { jsonValue } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { onceIfZero } from "../../context/operation-context.ts";
 import { type Codec, json } from "../../kv/codec.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
+import { Stamps } from "../../kv/ordered-ids.ts";
 import { getOp, isAbsent, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
-import { Stamps } from "../../kv/stamps.ts";
-import { onceIfZero } from "../../kv/wait.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
-import { namesOf } from "../names-there.ts";
+import { namesOf } from "../list-names.ts";
 import { Queue } from "../queue/queue.ts";
 import { type Beside, type MessagePlace, type SendOptions } from "../queue/sender.ts";
 import type { TaskContext } from "./attempt.ts";
+import { Endings } from "./completion-watcher.ts";
 import { type Blocked, type Join, type TaskReference } from "./dependencies.ts";
-import { Endings } from "./endings.ts";
 import { type FailedTasksOptions, removeFailed, retryFailed } from "./failed.ts";
-import { TASK_HEADER } from "./gate.ts";
 import { TaskHandle } from "./handle.ts";
+import { TASK_HEADER } from "./key-limiter.ts";
 import { listTasks, type TaskListOptions, type TaskState, type TaskSummary } from "./list.ts";
 import {
   SUBMIT,
@@ -46,11 +46,11 @@ import {
   type ValidatedTaskOptions,
 } from "./options.ts";
 import { countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./page.ts";
-import type { TaskPlace } from "./place.ts";
+import { Tickets } from "./queue-timeouts.ts";
 import { encodeJson, encodeOpen, type Job, limitPart, TaskKeys } from "./record.ts";
 import { parseInput } from "./schema.ts";
 import { TaskWorker, type TaskWorkerOptions, WORKER } from "./task-worker.ts";
-import { Tickets } from "./tickets.ts";
+import type { TaskPlace } from "./type-context.ts";
 
 export type { SubmitOptions, TaskOptions };
 

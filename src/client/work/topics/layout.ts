@@ -1,8 +1,8 @@
 /** Where a topic keeps what; `docs/internals/work.md` says why. All below `topic/<name>//`. */
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
+import { hex, STAMP_LENGTH } from "../../kv/ordered-ids.ts";
 import { prefixEnd } from "../../kv/requests.ts";
-import { hex, STAMP_LENGTH } from "../../kv/stamps.ts";
 import { murmur3 } from "../../placement/murmur3.ts";
 
 /** Greater than "." and less than every digit of a later place: behind one place, before the next. */

@@ -1,12 +1,12 @@
 /**
- * Places in a topic. Within a partition a place is a stamp (`client/kv/stamps.ts`): it grows with each message and begins with
+ * Places in a topic. Within a partition a place is a stamp (`client/kv/ordered-ids.ts`): it grows with each message and begins with
  * the time, so that a moment is a place, too. An offset says the partition as well: `03-0d1c8a9f6e2800`.
  */
 
 import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { hex, STAMP_LENGTH, stampOfTime, timeOfStamp } from "../../kv/stamps.ts";
+import { hex, STAMP_LENGTH, stampOfTime, timeOfStamp } from "../../kv/ordered-ids.ts";
 
 /** Before all messages. */
 export const BEGINNING: ByteString = hex(0, STAMP_LENGTH);

@@ -6,8 +6,8 @@
 import type { QuorateError } from "../../../errors.ts";
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { malformed } from "../../kv/errors.ts";
-import { hasCode } from "../../kv/wait.ts";
 
 /** What is known of a message beside its payload. */
 export interface TopicEnvelope {

@@ -9,12 +9,12 @@
 
 import type { ByteString, Compare, KeyValue, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
+import type { Wait } from "../../context/operation-context.ts";
+import { stampOfTime } from "../../kv/ordered-ids.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { stampOfTime } from "../../kv/stamps.ts";
-import type { Wait } from "../../kv/wait.ts";
 import { bytesOfMessage, placeOfMessage, type TopicLayout } from "./layout.ts";
-import { decodeLost, encodeLost } from "./lost.ts";
 import { BEGINNING, placeUnder } from "./offset.ts";
+import { decodeLost, encodeLost } from "./retention-loss.ts";
 
 /** A topic's retention policy. By default, all messages are retained. */
 export interface Retention {

@@ -12,8 +12,8 @@
 import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import type { Compare } from "../../../shared/wire/kv.ts";
-import { reasonOf } from "../../kv/reason.ts";
-import { hasCode } from "../../kv/wait.ts";
+import { reasonOf } from "../../context/error-message.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { EntryKind } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { decodeHardState } from "./hard-state.ts";
-import { change, command, noop, ofType, Solo, type SoloEffects } from "./testing/paxos-solo.ts";
+import { change, command, noop, ofType, Solo, type SoloEffects } from "./testing/harness.ts";
 
 const roundsOf = (effects: SoloEffects): unknown =>
   effects.write?.state === null || effects.write === null ? null : decodeHardState(effects.write.state).runs;

@@ -9,12 +9,13 @@
  * acknowledges, and that alone counts for a decision. So a decided slot is decided together with all before it, and what
  * a member must never lose is always the beginning of its log (why: docs/internals/paxos.md, "Holes").
  */
+
+import { name } from "../common/format-id.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry } from "../membership.ts";
-import { name } from "../parts/name.ts";
 import { sameValue } from "./choice.ts";
 import { decide } from "./decided.ts";
-import { type Accepted, withoutFalling } from "./rising.ts";
+import { type Accepted, withoutFalling } from "./monotonic-epochs.ts";
 import type { PaxosState } from "./state.ts";
 
 /** The most slots that may be missing before a value that is taken: far above what a leader sends ahead. */

@@ -5,8 +5,8 @@ import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { SeededRandom } from "../random.ts";
 import { choose, type Report, sameValue } from "./choice.ts";
-import { type Accepted, withoutFalling } from "./rising.ts";
-import { change, command, noop } from "./testing/paxos-solo.ts";
+import { type Accepted, withoutFalling } from "./monotonic-epochs.ts";
+import { change, command, noop } from "./testing/harness.ts";
 
 const at = (entry: Entry, round: number): Accepted => ({ entry, round });
 const names = (entries: readonly Entry[]): string[] =>
@@ -69,7 +69,7 @@ describe("a new leader's values", () => {
 });
 
 /**
- * Paxos over a few slots by the rules of choice.ts and rising.ts alone: acceptors that hear some of what leaders of growing
+ * Paxos over a few slots by the rules of choice.ts and monotonic-epochs.ts alone: acceptors that hear some of what leaders of growing
  * rounds say, in any order. Chosen is what enough acceptors accepted in one round without a gap before it.
  */
 class Synod {

@@ -2,12 +2,12 @@
  * What a new leader proposes for the open slots: phase 2 of Paxos for a whole suffix at once.
  *
  * Per slot the value accepted in the highest round that its phase 1 quorum knows; a value that cannot have been chosen
- * (`rising.ts`) counts as none; a slot without a value, before one that has, gets a no-op. The list ends at the first
+ * (`monotonic-epochs.ts`) counts as none; a slot without a value, before one that has, gets a no-op. The list ends at the first
  * change of membership: nobody proposes behind one that is not decided, so what lies there was proposed by somebody who
  * knew it decided, and if a quorum had accepted it, one of them would have told (proof in docs/internals/paxos.md).
  */
 import { type Entry, EntryKind } from "../engine.ts";
-import { type Accepted, withoutFalling } from "./rising.ts";
+import { type Accepted, withoutFalling } from "./monotonic-epochs.ts";
 
 /** What acceptors report cannot all be true: a broken disk, or no Paxos. Nobody must lead on the strength of it. */
 export class ReportsContradict extends Error {

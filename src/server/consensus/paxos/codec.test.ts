@@ -6,9 +6,9 @@ import { EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
 import { joined } from "../testing/cluster.ts";
 import { decodeMessage, encodeMessage } from "./codec.ts";
+import { paxosPeek } from "./inspect.ts";
 import type { Envelope, Message } from "./messages.ts";
-import { paxosPeek } from "./peek.ts";
-import { change, command, noop } from "./testing/paxos-solo.ts";
+import { change, command, noop } from "./testing/harness.ts";
 
 const envelope: Envelope = { round: 9, incarnation: 5, priority: -3, untrusted: false, stalled: true, phase2: 2 };
 const hole = { epoch: 3, index: 7, kind: EntryKind.hole, data: new Uint8Array(0) };

@@ -1,9 +1,9 @@
 /** Messages as bytes and back; the layouts are in messages.ts. Nothing that a peer sends is believed unread. */
 
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";
+import { entryHeaderSize, finishWithEntries } from "../common/entry-codec.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry, isJoint } from "../membership.ts";
-import { entryHeaderSize, finishWithEntries } from "../parts/entry-codec.ts";
 import {
   type Accept,
   type Envelope,

@@ -1,7 +1,7 @@
-/** Moving the decided index, on any member. What a leader then has to do is in consequences.ts. */
+/** Moving the decided index, on any member. What a leader then has to do is in after-step.ts. */
 
 import { InvariantViolation } from "../../../errors.ts";
-import { advanceCommit } from "../parts/log-updates.ts";
+import { advanceCommit } from "../common/log-updates.ts";
 import type { PaxosState } from "./state.ts";
 
 /**

@@ -3,18 +3,18 @@
 import type { MemberId } from "../../../environment.ts";
 import { unreachable } from "../../../errors.ts";
 import { DecodeError } from "../bytes.ts";
+import { dropMessage } from "../common/dropped-messages.ts";
+import { name } from "../common/format-id.ts";
+import { onReadRequest, onReadResponse } from "../common/reads.ts";
 import { isMember } from "../membership.ts";
-import { dropMessage } from "../parts/dropped-messages.ts";
-import { name } from "../parts/name.ts";
-import { onReadRequest, onReadResponse } from "../parts/reads.ts";
 import { decodeMessage } from "./codec.ts";
 import { onSurvey, onSurveyResponse } from "./election.ts";
+import { hurryElection, mayCampaign } from "./eligibility.ts";
 import { onHeartbeat, onHeartbeatResponse } from "./heartbeat.ts";
 import type { Envelope, Message } from "./messages.ts";
 import { onNack, onPrepare, onPromise } from "./proposer.ts";
 import { onAccept, onAccepted } from "./replication.ts";
 import { becomeFollower } from "./role.ts";
-import { hurryElection, mayCampaign } from "./standing.ts";
 import type { PaxosState } from "./state.ts";
 import { onTimeoutNow } from "./transfer.ts";
 

@@ -10,11 +10,7 @@
  * does not raise rounds. Who meets a higher round, or too many refusals, steps back for a random time: so duels end.
  */
 import type { MemberId } from "../../../environment.ts";
-import { name } from "../parts/name.ts";
-import type { Envelope } from "./messages.ts";
-import { repeatPrepare, startElection } from "./proposer.ts";
-import { hasPhase1, phase1Possible } from "./quorums.ts";
-import { becomeFollower, drawElectionTimeout, setLeader } from "./role.ts";
+import { name } from "../common/format-id.ts";
 import {
   electorate,
   goesBefore,
@@ -25,7 +21,11 @@ import {
   leadsSooner,
   maxEarlyTries,
   mayCampaign,
-} from "./standing.ts";
+} from "./eligibility.ts";
+import type { Envelope } from "./messages.ts";
+import { repeatPrepare, startElection } from "./proposer.ts";
+import { hasPhase1, phase1Possible } from "./quorums.ts";
+import { becomeFollower, drawElectionTimeout, setLeader } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 
 /** Looks at the clock; on everybody but a leader. */

@@ -6,9 +6,9 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { admitResponse } from "../parts/contact.ts";
-import { name } from "../parts/name.ts";
-import { confirmReads } from "../parts/reads.ts";
+import { name } from "../common/format-id.ts";
+import { admitResponse } from "../common/peer-health.ts";
+import { confirmReads } from "../common/reads.ts";
 import { heldIn, learnDecided, resumesIn } from "./acceptor.ts";
 import type { Heartbeat, HeartbeatResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";

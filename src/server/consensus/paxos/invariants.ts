@@ -1,10 +1,10 @@
 /**
- * The invariants that Paxos adds to those of ../parts/invariants.ts.
+ * The invariants that Paxos adds to those of ../common/invariants.ts.
  * The log itself asserts I1, that epochs never decrease along a leader's values.
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { BaseBefore, checkCommon, checkCommonChange, must } from "../parts/invariants.ts";
+import { BaseBefore, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
 import { heldIn } from "./acceptor.ts";
 import type { PaxosState } from "./state.ts";
 

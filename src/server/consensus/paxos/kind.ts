@@ -2,8 +2,8 @@
 import type { EngineKind } from "../engine-kind.ts";
 import { acceptedEpochs } from "./accepted-epochs.ts";
 import { genesis } from "./genesis.ts";
+import { paxosPeek } from "./inspect.ts";
 import { Paxos } from "./paxos.ts";
-import { paxosPeek } from "./peek.ts";
 
 export const paxosKind: EngineKind = {
   name: "paxos",

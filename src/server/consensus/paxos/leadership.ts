@@ -2,10 +2,10 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
+import { entryOverheadBytes } from "../common/entry-log.ts";
+import { LeaderReads } from "../common/leader-reads.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { allMembers, ascending } from "../membership.ts";
-import { entryOverheadBytes } from "../parts/entry-log.ts";
-import { LeaderReads } from "../parts/leader-reads.ts";
 import { append, replaceOpen } from "./acceptor.ts";
 import type { PromiseReport } from "./candidacy.ts";
 import { Progress } from "./progress.ts";

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { createMembership } from "../membership.ts";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { paxosKind } from "./kind.ts";
-import { change, command, ofType, reported, Solo } from "./testing/paxos-solo.ts";
+import { change, command, ofType, reported, Solo } from "./testing/harness.ts";
 
 function cluster(options: Partial<ClusterOptions> = {}): Cluster {
   return new Cluster(paxosKind, { seed: 7, voters: [1n, 2n, 3n], ...options });

@@ -1,8 +1,8 @@
 /** Refuses options that cannot work with Multi-Paxos, beside those that cannot work at all. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { checkOptions } from "../common/options.ts";
 import type { EngineOptions } from "../engine.ts";
 import { maxMembers } from "../membership.ts";
-import { checkOptions } from "../parts/options.ts";
 
 /** @throws QuorateError `CONFIG` naming the option, its value and what it should be. */
 export function checkPaxosOptions(options: EngineOptions): void {

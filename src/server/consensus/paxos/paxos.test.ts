@@ -10,7 +10,7 @@ import { Before, checkBasic, checkChange } from "./invariants.ts";
 import type { Message } from "./messages.ts";
 import { Paxos } from "./paxos.ts";
 import { PaxosState } from "./state.ts";
-import { change, command, noop, ofType, reported, Solo } from "./testing/paxos-solo.ts";
+import { change, command, noop, ofType, reported, Solo } from "./testing/harness.ts";
 
 const nothing = { state: null, snapshot: null, entries: [], untrusted: false };
 const context = new Uint8Array(0);

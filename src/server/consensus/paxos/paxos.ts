@@ -1,17 +1,17 @@
 /**
  * Multi-Paxos as an `Engine` (../engine.ts): plugs its elections and replication into the step loop of
- * ../parts/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../parts/.
+ * ../common/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../common/.
  *
- *     election.ts         timeouts and pre-vote; standing.ts decides which members may campaign
+ *     election.ts         timeouts and pre-vote; eligibility.ts decides which members may campaign
  *     proposer.ts         phase 1; candidacy.ts collects the promises
- *     choice.ts           what a new leader proposes; rising.ts drops values that cannot have been chosen
+ *     choice.ts           what a new leader proposes; monotonic-epochs.ts drops values that cannot have been chosen
  *     replication.ts      phase 2
  *     acceptor.ts         accepts values into slots; ballots.ts records each slot's round
  *     quorums.ts          the quorums of both phases
  *     heartbeat.ts        heartbeat rounds and retransmission
  *     sending.ts          the leader's messages, paced by progress.ts
  *     role.ts             following a leader, stepping down
- *     consequences.ts     follow-up work after each step
+ *     after-step.ts     follow-up work after each step
  *     dispatch.ts         routes incoming messages
  *
  * Where it departs from Paxos as it is taught (reasons and proofs in docs/internals/paxos.md):
@@ -23,17 +23,18 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
+import { BaseEngine, type Protocol, restoreState } from "../common/base-engine.ts";
+import { type Sender, sendPaced } from "../common/pacing.ts";
+import { blockedByStalledPeers, hearsQuorum } from "../common/peer-health.ts";
+import { readsNeedRound } from "../common/reads.ts";
+import { isOnlyVoter } from "../common/state.ts";
+import { preferOther, tickTransfer } from "../common/transfer.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
 import { isVoter } from "../membership.ts";
-import { BaseEngine, type Protocol, restoreState } from "../parts/base-engine.ts";
-import { blockedByStalledPeers, hearsQuorum } from "../parts/contact.ts";
-import { type Sender, sendPaced } from "../parts/pacing.ts";
-import { readsNeedRound } from "../parts/reads.ts";
-import { isOnlyVoter } from "../parts/state.ts";
-import { preferOther, tickTransfer } from "../parts/transfer.ts";
-import { drawConsequences } from "./consequences.ts";
+import { drawConsequences } from "./after-step.ts";
 import { onMessage } from "./dispatch.ts";
 import { onLeaderLinkLost, tickElection } from "./election.ts";
+import { hurryElection } from "./eligibility.ts";
 import { Before, checkBasic, checkChange } from "./invariants.ts";
 import { isChanging, proposeOwn } from "./leadership.ts";
 import { checkPaxosOptions } from "./options.ts";
@@ -44,7 +45,6 @@ import { countDecided, sendAcknowledgement } from "./replication.ts";
 import { becomeFollower, drawElectionTimeout } from "./role.ts";
 import { sendHeartbeat, sendValues, startBeat, toldTo } from "./sending.ts";
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
-import { hurryElection } from "./standing.ts";
 import { type Leadership, PaxosState } from "./state.ts";
 import { resign } from "./transfer.ts";
 

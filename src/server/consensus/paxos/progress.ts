@@ -11,7 +11,7 @@
  */
 
 import { InvariantViolation } from "../../../errors.ts";
-import { BaseProgress } from "../parts/progress.ts";
+import { BaseProgress } from "../common/progress.ts";
 
 export type ProgressState = "probe" | "replicate" | "snapshot";
 

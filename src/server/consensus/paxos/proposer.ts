@@ -9,19 +9,19 @@
  */
 import type { MemberId } from "../../../environment.ts";
 import { assert, InvariantViolation } from "../../../errors.ts";
+import { entryOverheadBytes } from "../common/entry-log.ts";
+import { name } from "../common/format-id.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry, type Membership } from "../membership.ts";
-import { entryOverheadBytes } from "../parts/entry-log.ts";
-import { name } from "../parts/name.ts";
 import { accept, openSlots } from "./acceptor.ts";
 import { Candidacy, type PromiseReport } from "./candidacy.ts";
 import { choose, type Report, ReportsContradict } from "./choice.ts";
 import { decide } from "./decided.ts";
+import { electorate, hurryElection, isBound, mayCampaign } from "./eligibility.ts";
 import { becomeLeader } from "./leadership.ts";
 import type { Envelope, Prepare, PromiseMessage, ReportedSlot } from "./messages.ts";
 import { hasPhase1, phase1Possible } from "./quorums.ts";
 import { becomeFollower, drawElectionTimeout, enterRound, setLeader } from "./role.ts";
-import { electorate, hurryElection, isBound, mayCampaign } from "./standing.ts";
 import type { PaxosState } from "./state.ts";
 
 // The proposer's side.

@@ -11,9 +11,9 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
+import { updateProgress, type ValidChange } from "../common/reconfiguration.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { describeMembership, encodeMembershipEntry } from "../membership.ts";
-import { updateProgress, type ValidChange } from "../parts/reconfiguration.ts";
 import { newProgress, proposeOwn } from "./leadership.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 

@@ -6,8 +6,8 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { admitResponse } from "../parts/contact.ts";
-import { name } from "../parts/name.ts";
+import { name } from "../common/format-id.ts";
+import { admitResponse } from "../common/peer-health.ts";
 import { accept, heldIn, learnDecided } from "./acceptor.ts";
 import { decide } from "./decided.ts";
 import { isChanging } from "./leadership.ts";

@@ -4,9 +4,9 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
+import { name } from "../common/format-id.ts";
+import { refuseForwardedReads, refuseLeaderReads } from "../common/reads.ts";
 import { isVoter } from "../membership.ts";
-import { name } from "../parts/name.ts";
-import { refuseForwardedReads, refuseLeaderReads } from "../parts/reads.ts";
 import type { PaxosState } from "./state.ts";
 
 /**
@@ -67,7 +67,7 @@ export function drawElectionTimeout(s: PaxosState): void {
   const { above, below } = rankByPriority(s);
   if (above > 0) low = 1.5 * shortest;
   else if (below > 0) high = 1.5 * shortest;
-  // Who does not vote may be needed (standing.ts), but only where no voter can stand.
+  // Who does not vote may be needed (eligibility.ts), but only where no voter can stand.
   if (!isVoter(s.membership, s.id)) [low, high] = [2 * shortest, 3 * shortest];
   s.electionTimeoutMs = s.random.between(low, high);
   s.electionDeadline = s.now + s.electionTimeoutMs;

@@ -13,7 +13,7 @@ import { decodeHardState } from "./hard-state.ts";
 import { paxosKind } from "./kind.ts";
 import type { Message } from "./messages.ts";
 import type { Paxos } from "./paxos.ts";
-import { change, command, noop, ofType, reported, Solo } from "./testing/paxos-solo.ts";
+import { change, command, noop, ofType, reported, Solo } from "./testing/harness.ts";
 
 function cluster(options: Partial<ClusterOptions> = {}): Cluster {
   return new Cluster(paxosKind, { seed: 7, voters: [1n, 2n, 3n], ...options });

@@ -1,8 +1,8 @@
 /** What a leader sends its peers: values, heartbeats, and the wish for a snapshot where values are forgotten. */
 
-import { entryOverheadBytes } from "../parts/entry-log.ts";
-import { name } from "../parts/name.ts";
-import { confirmedRound } from "../parts/reads.ts";
+import { entryOverheadBytes } from "../common/entry-log.ts";
+import { name } from "../common/format-id.ts";
+import { confirmedRound } from "../common/reads.ts";
 import type { Progress } from "./progress.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 

@@ -2,11 +2,11 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
+import { name } from "../common/format-id.ts";
+import { installSnapshot } from "../common/log-updates.ts";
 import type { SnapshotMeta } from "../engine.ts";
-import { installSnapshot } from "../parts/log-updates.ts";
-import { name } from "../parts/name.ts";
 import { heldIn, openSlots, replaceOpen } from "./acceptor.ts";
-import { withoutFalling } from "./rising.ts";
+import { withoutFalling } from "./monotonic-epochs.ts";
 import { becomeFollower } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 

@@ -5,10 +5,10 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
+import { name } from "../common/format-id.ts";
+import { type BaseLeadership, EngineState } from "../common/state.ts";
 import { type EngineOptions, type EngineStart, type Entry, EntryKind } from "../engine.ts";
 import { isMember, type Membership } from "../membership.ts";
-import { name } from "../parts/name.ts";
-import { type BaseLeadership, EngineState } from "../parts/state.ts";
 import { Ballots } from "./ballots.ts";
 import type { Candidacy } from "./candidacy.ts";
 import { encodeMessage } from "./codec.ts";

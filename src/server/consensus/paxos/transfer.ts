@@ -1,11 +1,11 @@
-/** Resigning, and the target's side of a leadership transfer. The leader's side is in ../parts/transfer.ts. */
+/** Resigning, and the target's side of a leadership transfer. The leader's side is in ../common/transfer.ts. */
 
 import type { MemberId } from "../../../environment.ts";
-import { nominateSuccessor } from "../parts/transfer.ts";
+import { nominateSuccessor } from "../common/transfer.ts";
+import { mayCampaign } from "./eligibility.ts";
 import { startElection } from "./proposer.ts";
 import { becomeFollower } from "./role.ts";
 import { sendHeartbeat } from "./sending.ts";
-import { mayCampaign } from "./standing.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
 /** Gives leadership up, to the best successor if there is one. Everybody is told what is decided first. */

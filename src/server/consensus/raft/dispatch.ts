@@ -3,10 +3,10 @@
 import type { MemberId } from "../../../environment.ts";
 import { unreachable } from "../../../errors.ts";
 import { DecodeError } from "../bytes.ts";
+import { dropMessage } from "../common/dropped-messages.ts";
+import { name } from "../common/format-id.ts";
+import { onReadRequest, onReadResponse } from "../common/reads.ts";
 import { isMember } from "../membership.ts";
-import { dropMessage } from "../parts/dropped-messages.ts";
-import { name } from "../parts/name.ts";
-import { onReadRequest, onReadResponse } from "../parts/reads.ts";
 import { hurryElection, mayCampaign, onPreVote, onPreVoteResponse, onVote, onVoteResponse } from "./election.ts";
 import { onHeartbeat, onHeartbeatResponse } from "./heartbeat.ts";
 import { decodeMessage, type Envelope, type Message } from "./messages.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
+import { command, ofType, Solo } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
-import { command, ofType, Solo } from "../testing/solo.ts";
 
 const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(raftProtocol, { seed: 5, voters: [1n, 2n, 3n], ...options });

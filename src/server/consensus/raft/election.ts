@@ -11,13 +11,13 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert, InvariantViolation } from "../../../errors.ts";
+import { entryOverheadBytes } from "../common/entry-log.ts";
+import { name } from "../common/format-id.ts";
+import { LeaderReads } from "../common/leader-reads.ts";
+import { appendOwn } from "../common/log-updates.ts";
+import { hearsQuorum } from "../common/peer-health.ts";
 import { EntryKind } from "../engine.ts";
 import { allMembers, allVoters, hasQuorum, voteOutcome } from "../membership.ts";
-import { hearsQuorum } from "../parts/contact.ts";
-import { entryOverheadBytes } from "../parts/entry-log.ts";
-import { LeaderReads } from "../parts/leader-reads.ts";
-import { appendOwn } from "../parts/log-updates.ts";
-import { name } from "../parts/name.ts";
 import { addPeer } from "./leadership.ts";
 import type { Envelope, VoteRequest } from "./messages.ts";
 import { becomeFollower, drawElectionTimeout, enterEpoch, setLeader } from "./role.ts";
@@ -42,7 +42,7 @@ function isPromised(s: RaftState, candidate: MemberId): boolean {
  * "Lives" means heard within the shortest election timeout, with the link to it unbroken. A lost link is taken as the
  * death of the process, so that a killed leader is replaced at once; one broken link deposes nobody, because the others,
  * whose links are whole, still refuse. That step is safe only where nobody relies on the refusal: the promise behind
- * lease reads (../parts/reads.ts) is kept to its end, whatever became of the link. `promiseUntil` is set when a heartbeat is
+ * lease reads (../common/reads.ts) is kept to its end, whatever became of the link. `promiseUntil` is set when a heartbeat is
  * answered, on the same clock that is compared here, and outlives a restart through the hard state, so a leader whose
  * lease has not run out has a quorum of members none of which reaches the lines below for another candidate.
  */

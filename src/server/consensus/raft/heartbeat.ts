@@ -6,10 +6,10 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { admitResponse } from "../parts/contact.ts";
-import { advanceCommit } from "../parts/log-updates.ts";
-import { name } from "../parts/name.ts";
-import { confirmReads } from "../parts/reads.ts";
+import { name } from "../common/format-id.ts";
+import { advanceCommit } from "../common/log-updates.ts";
+import { admitResponse } from "../common/peer-health.ts";
+import { confirmReads } from "../common/reads.ts";
 import type { Heartbeat, HeartbeatResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { hearLeader } from "./role.ts";

@@ -5,7 +5,7 @@ import { DecodeError } from "../bytes.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
 import { joined } from "../testing/cluster.ts";
-import { command } from "../testing/solo.ts";
+import { command } from "../testing/raft-harness.ts";
 import { decodeMessage, type Envelope, encodeMessage, type Message } from "./messages.ts";
 
 const nat = fc.nat({ max: 2 ** 40 });

@@ -22,8 +22,8 @@
  */
 
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";
+import { entryHeaderSize, finishWithEntries, readEntries } from "../common/entry-codec.ts";
 import type { Entry } from "../engine.ts";
-import { entryHeaderSize, finishWithEntries, readEntries } from "../parts/entry-codec.ts";
 
 /** What every message says about its sender. */
 export interface Envelope {

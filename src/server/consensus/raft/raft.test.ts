@@ -5,7 +5,7 @@ import { InvariantViolation, QuorateError } from "../../../errors.ts";
 import type { EngineOptions, Input } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { defaultEngine } from "../testing/cluster.ts";
-import { command, membershipEntry, ofType, Solo } from "../testing/solo.ts";
+import { command, membershipEntry, ofType, Solo } from "../testing/raft-harness.ts";
 import { genesis } from "./genesis.ts";
 import { Before, checkBasic, checkChange } from "./invariants.ts";
 import type { Message } from "./messages.ts";

@@ -1,31 +1,31 @@
 /**
  * Raft as an `Engine` (../engine.ts): plugs its elections and replication into the step loop of
- * ../parts/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../parts/.
+ * ../common/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../common/.
  *
  *     election.ts         pre-vote and vote
  *     replication.ts      appends, acknowledgements, the commit rule
  *     heartbeat.ts        heartbeat rounds
  *     sending.ts          the leader's messages, paced by progress.ts
  *     role.ts             following a leader, stepping down
- *     consequences.ts     follow-up work after each step
+ *     after-step.ts     follow-up work after each step
  *     dispatch.ts         routes incoming messages
  *
  * Departures from paper and thesis are in docs/internals/divergence.md, the proofs in docs/internals/raft.md.
  */
 
 import type { MemberId } from "../../../environment.ts";
+import { BaseEngine, type Protocol, restoreState } from "../common/base-engine.ts";
+import { appendMembership, dismissDeparted } from "../common/joint-consensus.ts";
+import { appendOwn } from "../common/log-updates.ts";
+import { checkOptions } from "../common/options.ts";
+import { type Sender, sendPaced } from "../common/pacing.ts";
+import { blockedByStalledPeers, hearsQuorum } from "../common/peer-health.ts";
+import { readsNeedRound } from "../common/reads.ts";
+import { isOnlyVoter } from "../common/state.ts";
+import { preferOther, tickTransfer } from "../common/transfer.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
 import { isJoint, isVoter } from "../membership.ts";
-import { BaseEngine, type Protocol, restoreState } from "../parts/base-engine.ts";
-import { blockedByStalledPeers, hearsQuorum } from "../parts/contact.ts";
-import { appendMembership, dismissDeparted } from "../parts/joint-consensus.ts";
-import { appendOwn } from "../parts/log-updates.ts";
-import { checkOptions } from "../parts/options.ts";
-import { type Sender, sendPaced } from "../parts/pacing.ts";
-import { readsNeedRound } from "../parts/reads.ts";
-import { isOnlyVoter } from "../parts/state.ts";
-import { preferOther, tickTransfer } from "../parts/transfer.ts";
-import { drawConsequences } from "./consequences.ts";
+import { drawConsequences } from "./after-step.ts";
 import { onMessage } from "./dispatch.ts";
 import { hurryElection, onLeaderLinkLost, onVoteDurable, tickElection } from "./election.ts";
 import { Before, checkBasic, checkChange } from "./invariants.ts";

@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import { EntryKind } from "../engine.ts";
 import { createMembership, decodeMembershipEntry, type MembershipChange } from "../membership.ts";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
+import { ofType, Solo, type SoloEffects } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
-import { ofType, Solo, type SoloEffects } from "../testing/solo.ts";
 
 const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(raftProtocol, { seed: 5, voters: [1n, 2n, 3n], ...options });

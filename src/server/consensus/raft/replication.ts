@@ -7,11 +7,11 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
+import { name } from "../common/format-id.ts";
+import { advanceCommit } from "../common/log-updates.ts";
+import { admitResponse } from "../common/peer-health.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry, quorumReached } from "../membership.ts";
-import { admitResponse } from "../parts/contact.ts";
-import { advanceCommit } from "../parts/log-updates.ts";
-import { name } from "../parts/name.ts";
 import type { AppendMessage, AppendResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { hearLeader } from "./role.ts";

@@ -4,8 +4,8 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
-import { name } from "../parts/name.ts";
-import { refuseForwardedReads, refuseLeaderReads } from "../parts/reads.ts";
+import { name } from "../common/format-id.ts";
+import { refuseForwardedReads, refuseLeaderReads } from "../common/reads.ts";
 import type { RaftState } from "./state.ts";
 
 /**

@@ -1,8 +1,8 @@
 /** What a leader sends its followers: entries, heartbeats, and the wish for a snapshot where entries are forgotten. */
 
-import { entryOverheadBytes } from "../parts/entry-log.ts";
-import { name } from "../parts/name.ts";
-import { confirmedRound } from "../parts/reads.ts";
+import { entryOverheadBytes } from "../common/entry-log.ts";
+import { name } from "../common/format-id.ts";
+import { confirmedRound } from "../common/reads.ts";
 import type { Progress } from "./progress.ts";
 import type { Leadership, RaftState } from "./state.ts";
 

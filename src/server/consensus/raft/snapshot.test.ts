@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import type { SnapshotMeta } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
+import { command, ofType, Solo, type SoloEffects } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
-import { command, ofType, Solo, type SoloEffects } from "../testing/solo.ts";
 
 const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(raftProtocol, { seed: 5, voters: [1n, 2n, 3n], snapshotEvery: 10, keepEntries: 3, ...options });

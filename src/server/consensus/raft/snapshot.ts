@@ -2,9 +2,9 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
+import { name } from "../common/format-id.ts";
+import { advanceCommit, installSnapshot } from "../common/log-updates.ts";
 import type { SnapshotMeta } from "../engine.ts";
-import { advanceCommit, installSnapshot } from "../parts/log-updates.ts";
-import { name } from "../parts/name.ts";
 import { becomeFollower } from "./role.ts";
 import type { RaftState } from "./state.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ofType, Solo, type SoloEffects } from "../testing/solo.ts";
+import { ofType, Solo, type SoloEffects } from "../testing/raft-harness.ts";
 
 // Scenario 17 [ER TestLeaderTransfer* (15 tests)].
 

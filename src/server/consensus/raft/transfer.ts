@@ -1,7 +1,7 @@
-/** Resigning, and the target's side of a leadership transfer. The leader's side is in ../parts/transfer.ts. */
+/** Resigning, and the target's side of a leadership transfer. The leader's side is in ../common/transfer.ts. */
 
 import type { MemberId } from "../../../environment.ts";
-import { nominateSuccessor } from "../parts/transfer.ts";
+import { nominateSuccessor } from "../common/transfer.ts";
 import { mayCampaign, startElection } from "./election.ts";
 import { becomeFollower } from "./role.ts";
 import { sendHeartbeat } from "./sending.ts";

@@ -7,11 +7,11 @@
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, EngineOptions, Entry, Input, Notice, Outbound } from "../engine.ts";
 import type { EngineKind } from "../engines.ts";
+import { fingerprint } from "../invariant-checks/fingerprint.ts";
+import { Properties } from "../invariant-checks/properties.ts";
 import { createMembership } from "../membership.ts";
-import { fingerprint } from "../properties/fingerprint.ts";
-import { Properties } from "../properties/properties.ts";
+import { watched } from "../observed-engine.ts";
 import { SeededRandom } from "../random.ts";
-import { watched } from "../watched-engine.ts";
 import { type ClusterOptions, defaultEngine } from "./cluster-options.ts";
 import { describeCluster } from "./describe-cluster.ts";
 import { EventQueue } from "./event-queue.ts";

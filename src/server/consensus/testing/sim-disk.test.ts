@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { createMembership } from "../membership.ts";
+import { command } from "./raft-harness.ts";
 import { SimDisk } from "./sim-disk.ts";
-import { command } from "./solo.ts";
 
 describe("a simulated disk", () => {
   it("keeps what a snapshot covers until the writes that replace what lies behind it are done", () => {

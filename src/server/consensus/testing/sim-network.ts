@@ -3,7 +3,7 @@
  * cut one way or both.
  */
 import type { MemberId } from "../../../environment.ts";
-import type { PeekedMessage } from "../peek.ts";
+import type { PeekedMessage } from "../inspect.ts";
 import type { SeededRandom } from "../random.ts";
 
 export interface NetworkFaults {

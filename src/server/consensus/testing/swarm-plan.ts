@@ -2,9 +2,9 @@
  * What a seed's life is to be like. Which faults occur, and how often, is itself drawn from the seed (swarm testing): a
  * run without crashes reaches states that a run with all faults at once never sees.
  */
-import { bearable } from "../properties/quorum.ts";
+import { bearable } from "../invariant-checks/quorum.ts";
 import { SeededRandom } from "../random.ts";
-import { type OrdealName, ordealNames } from "./ordeals.ts";
+import { type OrdealName, ordealNames } from "./targeted.ts";
 
 /** What a seed drew. */
 export interface SwarmPlan {

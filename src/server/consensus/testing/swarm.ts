@@ -7,10 +7,10 @@ import type { EngineKind } from "../engines.ts";
 import type { MembershipChange } from "../membership.ts";
 import { SeededRandom } from "../random.ts";
 import { Cluster } from "./cluster.ts";
-import { ComingTogether } from "./coming-together.ts";
-import { undergo } from "./ordeals.ts";
-import { Stage } from "./stage.ts";
+import { ComingTogether } from "./liveness.ts";
+import { Stage } from "./scenario-context.ts";
 import type { SwarmPlan } from "./swarm-plan.ts";
+import { undergo } from "./targeted.ts";
 
 export { drawPlan } from "./swarm-plan.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { createMembership } from "../membership.ts";
 import type { Ping } from "./messages.ts";
-import { command, membershipEntry, ofType, Solo, type SoloEffects } from "./testing/solo.ts";
+import { command, membershipEntry, ofType, Solo, type SoloEffects } from "./testing/harness.ts";
 
 const indexes = (effects: SoloEffects): number[] => effects.committed.map(({ index }) => index);
 const ping = (solo: Solo, rest: Partial<Ping>): Ping => ({

@@ -9,14 +9,14 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
+import { name } from "../common/format-id.ts";
+import { advanceCommit } from "../common/log-updates.ts";
 import { type Entry, EntryKind, type Position } from "../engine.ts";
 import { decodeMembershipEntry } from "../membership.ts";
-import { advanceCommit } from "../parts/log-updates.ts";
-import { name } from "../parts/name.ts";
 import { countCommit } from "./commit.ts";
-import { admit } from "./contact.ts";
 import { onForeignEpoch } from "./discovery.ts";
 import type { Ack, Envelope, Propose } from "./messages.ts";
+import { admit } from "./peer-health.ts";
 import { hearHost } from "./role.ts";
 import { place, type Stream } from "./session.ts";
 import type { ZabState } from "./state.ts";

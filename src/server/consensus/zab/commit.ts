@@ -1,7 +1,7 @@
 /** The leader's commit rule. */
 
+import { advanceCommit } from "../common/log-updates.ts";
 import { quorumReached } from "../membership.ts";
-import { advanceCommit } from "../parts/log-updates.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
 /**

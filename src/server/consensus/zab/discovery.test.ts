@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decodeHardState } from "./hard-state.ts";
-import { ofType, Solo } from "./testing/solo.ts";
+import { ofType, Solo } from "./testing/harness.ts";
 
 describe("a prospective leader", () => {
   it("asks nobody before its own acceptance is on disk", () => {

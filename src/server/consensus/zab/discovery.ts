@@ -18,14 +18,14 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
+import { name } from "../common/format-id.ts";
+import { noteTrust } from "../common/peer-health.ts";
 import { allMembers, hasQuorum, isMember, voteOutcome } from "../membership.ts";
-import { noteTrust } from "../parts/contact.ts";
-import { name } from "../parts/name.ts";
-import { forgetLife } from "./contact.ts";
 import { isBound, mayStand, sitOut, startLooking, tellSettled } from "./election.ts";
 import { compareHistories, describeHistory } from "./history.ts";
 import { newLeadership, newProgress } from "./leadership.ts";
 import type { AckEpoch, Envelope, Notification } from "./messages.ts";
+import { forgetLife } from "./peer-health.ts";
 import type { Progress } from "./progress.ts";
 import { acceptEpoch, drawTimeout, endLead, hearHost, join, setLeader, stepDown } from "./role.ts";
 import { sendLeaderInfo, sendPing } from "./sending.ts";

@@ -3,10 +3,10 @@
 import type { MemberId } from "../../../environment.ts";
 import { unreachable } from "../../../errors.ts";
 import { DecodeError } from "../bytes.ts";
+import { dropMessage } from "../common/dropped-messages.ts";
+import { hearsQuorum } from "../common/peer-health.ts";
+import { onReadRequest, onReadResponse } from "../common/reads.ts";
 import { isMember } from "../membership.ts";
-import { hearsQuorum } from "../parts/contact.ts";
-import { dropMessage } from "../parts/dropped-messages.ts";
-import { onReadRequest, onReadResponse } from "../parts/reads.ts";
 import { onAck, onPropose } from "./broadcast.ts";
 import { onAckEpoch, onFollowerInfo, onLeaderInfo, onNotificationToLead } from "./discovery.ts";
 import { onNotification } from "./election.ts";

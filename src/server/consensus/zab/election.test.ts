@@ -5,7 +5,7 @@ import { Cluster } from "../testing/cluster.ts";
 import { compareVotes } from "./election.ts";
 import { zabKind } from "./kind.ts";
 import type { Notification, Vote } from "./messages.ts";
-import { ofType, Solo, type SoloEffects } from "./testing/solo.ts";
+import { ofType, Solo, type SoloEffects } from "./testing/harness.ts";
 
 const history = (epoch: number, lastEpoch: number, index: number) => ({ epoch, last: { epoch: lastEpoch, index } });
 const told = (effects: SoloEffects): readonly [bigint, Notification][] =>

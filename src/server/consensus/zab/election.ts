@@ -14,9 +14,9 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
+import { name } from "../common/format-id.ts";
+import { hearsQuorum } from "../common/peer-health.ts";
 import { allVoters, hasQuorum } from "../membership.ts";
-import { hearsQuorum } from "../parts/contact.ts";
-import { name } from "../parts/name.ts";
 import { compareHistories } from "./history.ts";
 import type { Envelope, Notification, Vote } from "./messages.ts";
 import { drawTimeout, endLead, setLeader } from "./role.ts";
@@ -37,7 +37,7 @@ function mayLook(s: ZabState): boolean {
  *
  * "Lives" means heard within the shortest timeout, with the link to it unbroken. A lost link is taken as the death of the
  * process, so that a killed leader is replaced at once; one broken link deposes nobody, because the others, whose links
- * are whole, still refuse. The promise behind lease reads (../parts/reads.ts) is kept to its end, whatever became of the link.
+ * are whole, still refuse. The promise behind lease reads (../common/reads.ts) is kept to its end, whatever became of the link.
  */
 export function isBound(s: ZabState, asker: MemberId): boolean {
   if (s.now < s.promiseUntil && asker !== s.promisee) return true;

@@ -1,8 +1,8 @@
 /** The initial disk contents of a Zab member. */
 
+import { createGenesis } from "../common/genesis.ts";
 import type { Genesis } from "../engine.ts";
 import type { Membership } from "../membership.ts";
-import { createGenesis } from "../parts/genesis.ts";
 import { encodeHardState, noHardState } from "./hard-state.ts";
 
 export function genesis(membership: Membership, context: Uint8Array): Genesis {

@@ -7,13 +7,13 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { advanceCommit } from "../parts/log-updates.ts";
-import { name } from "../parts/name.ts";
-import { confirmReads } from "../parts/reads.ts";
+import { name } from "../common/format-id.ts";
+import { advanceCommit } from "../common/log-updates.ts";
+import { confirmReads } from "../common/reads.ts";
 import { answerExpectation } from "./broadcast.ts";
-import { admit } from "./contact.ts";
 import { onForeignEpoch } from "./discovery.ts";
 import type { Envelope, Ping, Pong } from "./messages.ts";
+import { admit } from "./peer-health.ts";
 import { hearHost } from "./role.ts";
 import type { ZabState } from "./state.ts";
 

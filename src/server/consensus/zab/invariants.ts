@@ -1,7 +1,7 @@
-/** The invariants that Zab adds to those of ../parts/invariants.ts. */
+/** The invariants that Zab adds to those of ../common/invariants.ts. */
 
 import type { MemberId } from "../../../environment.ts";
-import { BaseBefore, checkCommon, checkCommonChange, must } from "../parts/invariants.ts";
+import { BaseBefore, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
 import type { ZabState } from "./state.ts";
 
 export class Before extends BaseBefore {

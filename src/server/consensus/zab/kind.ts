@@ -2,7 +2,7 @@
 import type { EngineKind } from "../engine-kind.ts";
 import { acceptedEpochs } from "./accepted-epochs.ts";
 import { genesis } from "./genesis.ts";
-import { zabPeek } from "./peek.ts";
+import { zabPeek } from "./inspect.ts";
 import { defaultLimits, type ZabLimits } from "./state.ts";
 import { Zab } from "./zab.ts";
 

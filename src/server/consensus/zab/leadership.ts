@@ -1,7 +1,7 @@
 /** Creates a leadership and its list of peers. */
 
 import type { MemberId } from "../../../environment.ts";
-import { LeaderReads } from "../parts/leader-reads.ts";
+import { LeaderReads } from "../common/leader-reads.ts";
 import { Progress } from "./progress.ts";
 import { sendLeaderInfo } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";

@@ -6,7 +6,7 @@ import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
 import { joined } from "../testing/cluster.ts";
 import { decodeMessage, type Envelope, encodeMessage, type Message } from "./messages.ts";
-import { command } from "./testing/solo.ts";
+import { command } from "./testing/harness.ts";
 
 const nat = fc.nat({ max: 2 ** 40 });
 const u32 = fc.nat({ max: 0xffffffff });

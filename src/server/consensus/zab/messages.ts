@@ -28,8 +28,8 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";
+import { entryHeaderSize, finishWithEntries, readEntries } from "../common/entry-codec.ts";
 import type { Entry, Position } from "../engine.ts";
-import { entryHeaderSize, finishWithEntries, readEntries } from "../parts/entry-codec.ts";
 import type { History } from "./history.ts";
 
 /** What every message says about its sender. */

@@ -16,8 +16,8 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
+import { BaseProgress, type Inflight, type ProgressSetup } from "../common/progress.ts";
 import type { Position } from "../engine.ts";
-import { BaseProgress, type Inflight, type ProgressSetup } from "../parts/progress.ts";
 
 export type ProgressState = "idle" | "probe" | "replicate" | "snapshot";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { maxPeerReads } from "../parts/leader-reads.ts";
+import { maxPeerReads } from "../common/leader-reads.ts";
 import { Cluster } from "../testing/cluster.ts";
 import { zabKind } from "./kind.ts";
-import { ofType, Solo, type SoloEffects } from "./testing/solo.ts";
+import { ofType, Solo, type SoloEffects } from "./testing/harness.ts";
 
 const read = (solo: Solo, id = 1): SoloEffects => solo.step({ type: "read", id });
 const answer = (solo: Solo, from: bigint, effects: SoloEffects, promiseMs = 0, untrusted = false): SoloEffects => {

@@ -4,7 +4,7 @@ import type { MemberId } from "../../../environment.ts";
 import type { MemberRole, MembershipChange } from "../membership.ts";
 import { Cluster } from "../testing/cluster.ts";
 import { zabKind } from "./kind.ts";
-import { ofType, Solo, type SoloEffects } from "./testing/solo.ts";
+import { ofType, Solo, type SoloEffects } from "./testing/harness.ts";
 
 const change = (set: readonly [MemberId, MemberRole][], remove: readonly MemberId[] = []): MembershipChange => ({
   set: set.map(([id, role]) => ({ id, role })),

@@ -2,8 +2,8 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
-import { name } from "../parts/name.ts";
-import { refuseForwardedReads, refuseLeaderReads } from "../parts/reads.ts";
+import { name } from "../common/format-id.ts";
+import { refuseForwardedReads, refuseLeaderReads } from "../common/reads.ts";
 import type { ZabState } from "./state.ts";
 
 export function setLeader(s: ZabState, leader: MemberId): void {

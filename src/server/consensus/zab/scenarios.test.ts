@@ -8,7 +8,7 @@ import type { MemberId } from "../../../environment.ts";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { decodeHardState } from "./hard-state.ts";
 import { zabKind, zabWith } from "./kind.ts";
-import { command, ofType, Solo } from "./testing/solo.ts";
+import { command, ofType, Solo } from "./testing/harness.ts";
 
 const three: readonly MemberId[] = [1n, 2n, 3n];
 const group = (options: Partial<ClusterOptions> = {}): Cluster =>

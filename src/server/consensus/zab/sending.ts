@@ -1,10 +1,10 @@
 /** What a leader sends its followers: invitations, proposals, pings, and the wish for a snapshot where entries are forgotten. */
 
+import { entryOverheadBytes } from "../common/entry-log.ts";
+import { name } from "../common/format-id.ts";
+import { confirmedRound } from "../common/reads.ts";
 import type { Entry } from "../engine.ts";
 import { isVoter } from "../membership.ts";
-import { entryOverheadBytes } from "../parts/entry-log.ts";
-import { name } from "../parts/name.ts";
-import { confirmedRound } from "../parts/reads.ts";
 import type { Progress } from "./progress.ts";
 import type { Leadership, ZabState } from "./state.ts";
 

@@ -5,9 +5,9 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
+import { name } from "../common/format-id.ts";
+import { type BaseLeadership, EngineState } from "../common/state.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
-import { name } from "../parts/name.ts";
-import { type BaseLeadership, EngineState } from "../parts/state.ts";
 import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
 import type { History } from "./history.ts";
 import { encodeMessage, type Message, type Vote } from "./messages.ts";

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
-import { EntryLog } from "../parts/entry-log.ts";
+import { EntryLog } from "../common/entry-log.ts";
 import { joined } from "../testing/cluster.ts";
 import { decodeHardState } from "./hard-state.ts";
 import { encodeMessage } from "./messages.ts";
 import { commonPoint } from "./synchronisation.ts";
-import { command, logOf, ofType, Solo, type SoloEffects } from "./testing/solo.ts";
+import { command, logOf, ofType, Solo, type SoloEffects } from "./testing/harness.ts";
 
 /** Two histories that a group can come to: what they share, then what each has alone. An epoch has one leader's run. */
 interface Pair {

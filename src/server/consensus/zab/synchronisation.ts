@@ -20,11 +20,11 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
+import { type EntryLog, entryOverheadBytes } from "../common/entry-log.ts";
+import { name } from "../common/format-id.ts";
+import { appendOwn } from "../common/log-updates.ts";
 import { EntryKind, type Position } from "../engine.ts";
 import { hasQuorum } from "../membership.ts";
-import { type EntryLog, entryOverheadBytes } from "../parts/entry-log.ts";
-import { appendOwn } from "../parts/log-updates.ts";
-import { name } from "../parts/name.ts";
 import { countCommit } from "./commit.ts";
 import type { Progress } from "./progress.ts";
 import { setLeader } from "./role.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Cluster } from "../testing/cluster.ts";
 import { zabKind } from "./kind.ts";
-import { ofType, Solo, type SoloEffects } from "./testing/solo.ts";
+import { ofType, Solo, type SoloEffects } from "./testing/harness.ts";
 
 const transfer = (solo: Solo, to: bigint): SoloEffects => solo.step({ type: "transfer", id: 9, to });
 

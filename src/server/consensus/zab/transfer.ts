@@ -1,13 +1,13 @@
 /**
- * Resigning, and the target's side of a leadership transfer. The leader's side is in ../parts/transfer.ts.
+ * Resigning, and the target's side of a leadership transfer. The leader's side is in ../common/transfer.ts.
  *
  * The Zab paper has no transfer. Here the target prepares the next epoch without an election and marks it as a
  * transfer, so that members accept it although they still have a leader.
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "../parts/name.ts";
-import { nominateSuccessor } from "../parts/transfer.ts";
+import { name } from "../common/format-id.ts";
+import { nominateSuccessor } from "../common/transfer.ts";
 import { startDiscovery } from "./discovery.ts";
 import { mayStand } from "./election.ts";
 import { stepDown } from "./role.ts";

@@ -8,7 +8,7 @@ import { defaultEngine, joined } from "../testing/cluster.ts";
 import { genesis } from "./genesis.ts";
 import { encodeHardState, noHardState } from "./hard-state.ts";
 import { encodeMessage, type Message } from "./messages.ts";
-import { ofType, Solo } from "./testing/solo.ts";
+import { ofType, Solo } from "./testing/harness.ts";
 import { Zab } from "./zab.ts";
 
 const nothing = { state: null, snapshot: null, entries: [], untrusted: false };

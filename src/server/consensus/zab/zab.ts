@@ -1,6 +1,6 @@
 /**
  * Zab as an `Engine` (../engine.ts): plugs its elections and replication into the step loop of
- * ../parts/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../parts/.
+ * ../common/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../common/.
  *
  *     election.ts         phase 0: choose the member that prepares the next epoch
  *     discovery.ts        phase 1: a quorum accepts the epoch
@@ -9,7 +9,7 @@
  *     heartbeat.ts        pings and loss detection
  *     sending.ts          the leader's messages, paced by progress.ts
  *     role.ts             following a leader, stepping down
- *     consequences.ts     follow-up work after each step
+ *     after-step.ts     follow-up work after each step
  *     dispatch.ts         routes incoming messages
  *
  * By the protocol (Junqueira, Reed, Serafini: Zab, DSN 2011, and the TLA+ specification in ZooKeeper's repository), not by
@@ -21,21 +21,21 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { BaseEngine, type Protocol, restoreState } from "../common/base-engine.ts";
+import { name } from "../common/format-id.ts";
+import { appendMembership, dismissDeparted } from "../common/joint-consensus.ts";
+import { appendOwn } from "../common/log-updates.ts";
+import { checkOptions } from "../common/options.ts";
+import { type Sender, sendPaced } from "../common/pacing.ts";
+import { blockedByStalledPeers, hearsQuorum } from "../common/peer-health.ts";
+import { readsNeedRound } from "../common/reads.ts";
+import { isOnlyVoter } from "../common/state.ts";
+import { preferOther, tickTransfer } from "../common/transfer.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
 import { isJoint, isVoter } from "../membership.ts";
-import { BaseEngine, type Protocol, restoreState } from "../parts/base-engine.ts";
-import { blockedByStalledPeers, hearsQuorum } from "../parts/contact.ts";
-import { appendMembership, dismissDeparted } from "../parts/joint-consensus.ts";
-import { appendOwn } from "../parts/log-updates.ts";
-import { name } from "../parts/name.ts";
-import { checkOptions } from "../parts/options.ts";
-import { type Sender, sendPaced } from "../parts/pacing.ts";
-import { readsNeedRound } from "../parts/reads.ts";
-import { isOnlyVoter } from "../parts/state.ts";
-import { preferOther, tickTransfer } from "../parts/transfer.ts";
+import { drawConsequences } from "./after-step.ts";
 import { sendAcknowledgement } from "./broadcast.ts";
 import { countCommit } from "./commit.ts";
-import { drawConsequences } from "./consequences.ts";
 import { countAcceptances } from "./discovery.ts";
 import { onMessage } from "./dispatch.ts";
 import { mayStand, onHostLost, onVoterLinkUp, sitOut, startLooking, tickElection } from "./election.ts";

@@ -14,12 +14,12 @@ import {
 import type { ByteString, LeaseId, TxnRequest } from "../../../shared/wire/kv.ts";
 import { decodeTxnRequest } from "../../../shared/wire/kv-codec.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
-import type { Replica } from "../../replica/face.ts";
+import type { Replica } from "../../replica/interface.ts";
 import { type AuthRegistry, isUserName } from "../../state-machine/auth/auth.ts";
 import { permit } from "../../state-machine/auth/permit.ts";
 import { type Author, CLUSTER, type Command, signed } from "../../state-machine/command.ts";
 import { isReadOnly } from "../../state-machine/keyspace.ts";
-import type { Call } from "../front-door.ts";
+import type { Call } from "../grpc-listener.ts";
 import { decodeMessage } from "../messages.ts";
 import { JwtTokens } from "./jwt-tokens.ts";
 import { type AuthOptions, tokenSettings } from "./settings.ts";

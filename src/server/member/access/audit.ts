@@ -1,7 +1,7 @@
 /** Records each call when its outcome is known, which includes the permission check at apply time. */
 import { GrpcStatus, type QuorateError } from "../../../errors.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
-import type { Call } from "../front-door.ts";
+import type { Call } from "../grpc-listener.ts";
 import type { Access } from "./access.ts";
 import { type AuditFields, requestFields, responseFields } from "./audit-fields.ts";
 import type { AuditFile } from "./audit-file.ts";

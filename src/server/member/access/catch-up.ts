@@ -1,7 +1,7 @@
 /** Holds calls until this member has applied everything that was committed when they arrived, and keeps their order. */
 import type { QuorateError } from "../../../errors.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
-import type { Replica } from "../../replica/face.ts";
+import type { Replica } from "../../replica/interface.ts";
 
 type Done = (error: QuorateError | null) => void;
 

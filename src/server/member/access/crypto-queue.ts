@@ -6,7 +6,7 @@
  * of its heaviest client, so that others still get in.
  */
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
-import type { Call } from "../front-door.ts";
+import type { Call } from "../grpc-listener.ts";
 import { RecentCache } from "./recent-cache.ts";
 
 export type Requester = Pick<Call, "peer" | "onCancel">;

@@ -9,7 +9,7 @@ import type { KeyObject } from "node:crypto";
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { type AuthRegistry, isUserName } from "../../state-machine/auth/auth.ts";
-import type { Call } from "../front-door.ts";
+import type { Call } from "../grpc-listener.ts";
 import { CryptoQueue, type Waiter } from "./crypto-queue.ts";
 import { RecentCache } from "./recent-cache.ts";
 import { type Claims, isRevoked, type Login, loginOf, signatureOf, type Tokens, tokenOf } from "./tokens.ts";

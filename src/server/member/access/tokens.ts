@@ -2,7 +2,7 @@
 import { createHmac } from "node:crypto";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { AuthRegistry } from "../../state-machine/auth/auth.ts";
-import type { Call } from "../front-door.ts";
+import type { Call } from "../grpc-listener.ts";
 
 export interface Claims {
   readonly user: string;

@@ -1,7 +1,7 @@
 /** Client calls. Each method has a meter with plain numbers, so that a request needs no label look-up. */
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus } from "../../../errors.ts";
-import type { Call, Method } from "../front-door.ts";
+import type { Call, Method } from "../grpc-listener.ts";
 import {
   bySuccess,
   type Cell,

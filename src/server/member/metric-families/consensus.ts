@@ -1,5 +1,5 @@
 /** Leadership, proposals, linearizable reads and the member's identity. */
-import type { Replica } from "../../replica/face.ts";
+import type { Replica } from "../../replica/interface.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import type { Metrics } from "../metrics.ts";
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION, QUORATE_VERSION } from "../version.ts";

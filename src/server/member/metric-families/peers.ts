@@ -1,7 +1,7 @@
 /** Traffic between members. Label values are member IDs in hexadecimal. */
 import type { Clock, MemberId } from "../../../environment.ts";
 import type { PeerCounters, SnapshotDirection } from "../../replica/counters.ts";
-import type { Replica } from "../../replica/face.ts";
+import type { Replica } from "../../replica/interface.ts";
 import { doubling, type Labels, type Metrics } from "../metrics.ts";
 
 const to = (id: MemberId): Labels => ({ To: id.toString(16) });

@@ -1,6 +1,6 @@
 /** Keys, leases, watchers, the log and snapshots. */
 import type { ReplicaCounters, Sample } from "../../replica/counters.ts";
-import type { Replica } from "../../replica/face.ts";
+import type { Replica } from "../../replica/interface.ts";
 import { CommandKind } from "../../state-machine/command.ts";
 import { bySuccess, doubling, LATENCY_BOUNDS, type Metrics } from "../metrics.ts";
 

@@ -1,6 +1,6 @@
 import type { Environment, Scheduled } from "../../../environment.ts";
-import { repairAdvice } from "../../persistence/fault.ts";
-import type { Replica } from "../../replica/face.ts";
+import { repairAdvice } from "../../persistence/errors.ts";
+import type { Replica } from "../../replica/interface.ts";
 
 const FIRST_REPORT_MS = 10_000;
 const REPEAT_MS = 60_000;

@@ -10,7 +10,7 @@ import { readStoredIdentity } from "../../persistence/read-directory.ts";
 import { newestMembership } from "../../persistence/salvage/directory.ts";
 import type { Storage } from "../../persistence/storage.ts";
 import { readTail } from "../../persistence/tail.ts";
-import type { Replica } from "../../replica/face.ts";
+import type { Replica } from "../../replica/interface.ts";
 import { GROUP } from "../member-options.ts";
 
 /** Opens a data directory, as untrusted if it is damaged and peers can repair it. @throws QuorateError as `openStorage` */

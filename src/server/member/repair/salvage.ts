@@ -4,7 +4,7 @@ import { QuorateError } from "../../../errors.ts";
 import type { Position } from "../../consensus/engine.ts";
 import type { Engines } from "../../consensus/engines.ts";
 import { readBootstrapId } from "../../persistence/bootstrap-id-file.ts";
-import { wrongDirectory } from "../../persistence/fault.ts";
+import { wrongDirectory } from "../../persistence/errors.ts";
 import { describeIdentity } from "../../persistence/identity.ts";
 import { lockForReading, readStoredIdentity } from "../../persistence/read-directory.ts";
 import {

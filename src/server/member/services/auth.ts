@@ -9,7 +9,7 @@ import { Access, type AuthChange, AuthOperation } from "../../state-machine/auth
 import { encodeCommand } from "../../state-machine/command.ts";
 import type { Caller } from "../access/access.ts";
 import { Passwords } from "../access/passwords.ts";
-import type { Call, Method } from "../front-door.ts";
+import type { Call, Method } from "../grpc-listener.ts";
 import { unaryMethod } from "../messages.ts";
 import { execute, linearize, type ServiceContext } from "../service-context.ts";
 

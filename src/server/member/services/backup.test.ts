@@ -4,7 +4,7 @@ import type { QuorateError } from "../../../errors.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { bumpRevision } from "../../../shared/wire/backup-methods.ts";
 import type { ClusterDescription } from "../bootstrap.ts";
-import type { Call } from "../front-door.ts";
+import type { Call } from "../grpc-listener.ts";
 import { createMethods } from "../methods.ts";
 import { FakeReplica } from "../testing/fake-replica.ts";
 import { SteppedClock } from "../testing/harness.ts";

@@ -8,9 +8,9 @@ import { AuthOperation } from "../../state-machine/auth/change.ts";
 import { encodeCommand } from "../../state-machine/command.ts";
 import type { Keyspace } from "../../state-machine/keyspace.ts";
 import { MAX_BUMPED_REVISION } from "../../state-machine/mvcc.ts";
-import type { Method } from "../front-door.ts";
-import type { PeerReport } from "../inquiries.ts";
+import type { Method } from "../grpc-listener.ts";
 import { unaryMethod } from "../messages.ts";
+import type { PeerReport } from "../query-peers.ts";
 import { execute, linearize, type ServiceContext } from "../service-context.ts";
 
 export function backupMethods(

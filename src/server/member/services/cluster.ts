@@ -20,7 +20,7 @@ import {
 import { socketPathOf } from "../../../shared/wire/urls.ts";
 import { encodeCommand } from "../../state-machine/command.ts";
 import type { Member } from "../../state-machine/members.ts";
-import type { Method } from "../front-door.ts";
+import type { Method } from "../grpc-listener.ts";
 import { unaryMethod } from "../messages.ts";
 import { execute, linearize, type ServiceContext } from "../service-context.ts";
 

@@ -14,11 +14,11 @@ import {
   ResignResponseSchema,
 } from "../../../shared/wire/gen/v3electionpb/election_pb.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
-import type { Call, Method, StreamCall } from "../front-door.ts";
+import type { Call, Method, StreamCall } from "../grpc-listener.ts";
 import { decodeMessage, encodeMessage, errorFor, unaryMethod } from "../messages.ts";
+import type { SpaceGuard } from "../quota.ts";
 import { linearize, type ServiceContext } from "../service-context.ts";
-import type { SpaceGuard } from "../space-guard.ts";
-import { Line } from "./line.ts";
+import { Line } from "./wait-queue.ts";
 
 export function electionMethods(context: ServiceContext, space: SpaceGuard): Method[] {
   const { replica, view, access } = context;

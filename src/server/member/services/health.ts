@@ -9,7 +9,7 @@ import {
   HealthListResponseSchema,
   HealthCheckResponse_ServingStatus as ServingStatus,
 } from "../../../shared/wire/gen/grpc/health/v1/health_pb.ts";
-import type { Method } from "../front-door.ts";
+import type { Method } from "../grpc-listener.ts";
 import { decodeMessage, encodeMessage, unaryMethod } from "../messages.ts";
 import type { ServiceContext } from "../service-context.ts";
 

@@ -20,7 +20,7 @@ import {
 import { decodeRangeResponse, encodeRangeRequest } from "../../../shared/wire/kv-codec.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { encodeCommand } from "../../state-machine/command.ts";
-import type { Method } from "../front-door.ts";
+import type { Method } from "../grpc-listener.ts";
 import { createMethods } from "../methods.ts";
 import type { TestClient } from "../testing/client.ts";
 import { FakeReplica } from "../testing/fake-replica.ts";

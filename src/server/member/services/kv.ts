@@ -25,11 +25,11 @@ import { CommandKind, encodeCommand, rawCommand } from "../../state-machine/comm
 import { type CommandResult, isReadOnly } from "../../state-machine/keyspace.ts";
 import { hasPuts } from "../../state-machine/txn.ts";
 import type { Caller } from "../access/access.ts";
-import type { Answer, Call, Method } from "../front-door.ts";
+import type { Answer, Call, Method } from "../grpc-listener.ts";
 import { encoderOf } from "../kv-encoder.ts";
 import { answering, answeringInTurn, refuse } from "../messages.ts";
+import type { SpaceGuard } from "../quota.ts";
 import type { ServiceContext } from "../service-context.ts";
-import type { SpaceGuard } from "../space-guard.ts";
 import { rangeStream } from "./range-stream.ts";
 
 /** A single value up to this many bytes is answered at once: that takes microseconds. */

@@ -20,10 +20,10 @@ import { decodeKeepAliveRequest, encodeKeepAliveResponse } from "../../../shared
 import { encodeCommand } from "../../state-machine/command.ts";
 import { LEASE_BYTES } from "../../state-machine/leases.ts";
 import { subjectFields } from "../access/audit-fields.ts";
-import type { BidiCall, Method } from "../front-door.ts";
+import type { BidiCall, Method } from "../grpc-listener.ts";
 import { errorFor, unaryMethod } from "../messages.ts";
+import type { SpaceGuard } from "../quota.ts";
 import { execute, linearize, type ServiceContext } from "../service-context.ts";
-import type { SpaceGuard } from "../space-guard.ts";
 
 /** Seconds; etcd's limit. */
 const MAX_TTL = 9_000_000_000n;

@@ -9,11 +9,11 @@ import {
 } from "../../../shared/wire/gen/v3lockpb/lock_pb.ts";
 import { checkDeleteRangeRequest } from "../../state-machine/check.ts";
 import { encodeCommand } from "../../state-machine/command.ts";
-import type { Method } from "../front-door.ts";
+import type { Method } from "../grpc-listener.ts";
 import { unaryMethod } from "../messages.ts";
+import type { SpaceGuard } from "../quota.ts";
 import { execute, type ServiceContext } from "../service-context.ts";
-import type { SpaceGuard } from "../space-guard.ts";
-import { Line } from "./line.ts";
+import { Line } from "./wait-queue.ts";
 
 export function lockMethods(context: ServiceContext, space: SpaceGuard): Method[] {
   const { view, access } = context;

@@ -22,7 +22,7 @@ import {
 } from "../../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";
 import { type ActiveAlarm, AlarmType } from "../../state-machine/alarms.ts";
 import { encodeCommand } from "../../state-machine/command.ts";
-import type { Method } from "../front-door.ts";
+import type { Method } from "../grpc-listener.ts";
 import { Hashing } from "../hashing.ts";
 import { unaryMethod } from "../messages.ts";
 import { execute, linearize, type ServiceContext } from "../service-context.ts";

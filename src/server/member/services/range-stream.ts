@@ -8,7 +8,7 @@ import { decodeRangeRequest, encodeRangeStreamResponse } from "../../../shared/w
 import { checkRangeRequest } from "../../state-machine/check.ts";
 import { checkPageable } from "../../state-machine/pages.ts";
 import type { Caller } from "../access/access.ts";
-import type { Method, StreamCall } from "../front-door.ts";
+import type { Method, StreamCall } from "../grpc-listener.ts";
 import { errorFor } from "../messages.ts";
 import type { ServiceContext } from "../service-context.ts";
 

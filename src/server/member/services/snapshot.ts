@@ -3,7 +3,7 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import { SnapshotRequestSchema, SnapshotResponseSchema } from "../../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";
 import type { Keyspace } from "../../state-machine/keyspace.ts";
-import type { Method, StreamCall } from "../front-door.ts";
+import type { Method, StreamCall } from "../grpc-listener.ts";
 import { decodeMessage, encodeMessage, errorFor } from "../messages.ts";
 import { linearize, type ServiceContext } from "../service-context.ts";
 import { type SnapshotPiece, snapshotPieces } from "../snapshot-file.ts";

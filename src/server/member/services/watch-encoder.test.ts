@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { writeMessage } from "../../../shared/grpc/call.ts";
 import { Setting } from "../../../shared/grpc/http2/frames.ts";
 import { SplitMessage } from "../../../shared/grpc/split-message.ts";
-import { TestDoor } from "../../../shared/grpc/testing/test-door.ts";
+import { TestDoor } from "../../../shared/grpc/testing/test-server.ts";
 import type { WatchEvent, WatchResponse } from "../../../shared/wire/kv.ts";
 import { decodeWatchResponse } from "../../../shared/wire/watch-codec.ts";
 import { WatchEncoder } from "./watch-encoder.ts";

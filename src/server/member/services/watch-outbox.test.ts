@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { QuorateError } from "../../../errors.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
-import type { StreamCall } from "../front-door.ts";
+import type { StreamCall } from "../grpc-listener.ts";
 import { WatchEncoder } from "./watch-encoder.ts";
 import { WatchOutbox } from "./watch-outbox.ts";
 

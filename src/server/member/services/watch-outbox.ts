@@ -9,7 +9,7 @@
 
 import { writeMessage } from "../../../shared/grpc/call.ts";
 import type { ResponseHeader, WatchEvent, WatchResponse } from "../../../shared/wire/kv.ts";
-import type { StreamCall } from "../front-door.ts";
+import type { StreamCall } from "../grpc-listener.ts";
 import { errorFor } from "../messages.ts";
 import type { WatchEncoder } from "./watch-encoder.ts";
 

@@ -20,7 +20,7 @@ import type { WatchEvent, WatchResponse } from "../../../shared/wire/kv.ts";
 import type { Watcher, WatchRequest, WatchSink } from "../../state-machine/watch.ts";
 import type { Caller } from "../access/access.ts";
 import { subjectFields } from "../access/audit-fields.ts";
-import type { BidiCall, Method } from "../front-door.ts";
+import type { BidiCall, Method } from "../grpc-listener.ts";
 import { decodeMessage, errorFor } from "../messages.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { WatchBatch, WatchBatcher } from "./watch-batcher.ts";

@@ -3,7 +3,7 @@ import fs from "node:fs";
 import { join } from "node:path";
 import { placeInside } from "../../../shared/node/directory-lock.ts";
 import { nodeDisk } from "../../../shared/node/disk.ts";
-import { isMissing, wrongDirectory } from "../../persistence/fault.ts";
+import { isMissing, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
 
 /** Every release ignores names that start with `lock-` when it checks that a new data directory is empty. */

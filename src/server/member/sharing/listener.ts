@@ -1,6 +1,6 @@
 /** The gRPC server for the other processes of a shared data directory. Runs in the member's thread. */
 import fs from "node:fs";
-import { GrpcDoor } from "../../../shared/grpc/door.ts";
+import { GrpcDoor } from "../../../shared/grpc/server.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { listenOnPath } from "../../../shared/node/directory-lock.ts";
 import { connectionOver } from "../../../shared/node/network.ts";

@@ -3,7 +3,7 @@ import { CallFailure, type Channel, type Dialler } from "../../../client/connect
 import { dialPath } from "../../../client/connection/grpc/grpc-dialler.ts";
 import { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { asError, isTaken, wrongDirectory } from "../../persistence/fault.ts";
+import { asError, isTaken, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
 import { PortChannel } from "../thread/port-channel.ts";
 import { socketAddress } from "./folder.ts";

@@ -5,9 +5,9 @@
  * therefore survive it as they survive a server's restart, and an idle process takes over too.
  */
 import fs from "node:fs";
-import { attentiveClock } from "../../../client/connection/attentive-clock.ts";
 import { holdProcess } from "../../../client/connection/connect-store.ts";
 import { storeErrors } from "../../../client/connection/errors.ts";
+import { attentiveClock } from "../../../client/connection/io-first-clock.ts";
 import { nodeDiagnostics } from "../../../client/connection/node-diagnostics.ts";
 import type { RemoteLimits, UserCredentials } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";

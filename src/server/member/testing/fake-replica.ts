@@ -9,7 +9,7 @@ import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
 import { emptyMembership } from "../../consensus/membership.ts";
 import { ReplicaCounters } from "../../replica/counters.ts";
-import type { MemberChange, MemberChanged, Replica, ReplicaStatus } from "../../replica/face.ts";
+import type { MemberChange, MemberChanged, Replica, ReplicaStatus } from "../../replica/interface.ts";
 import type { AuthRegistry } from "../../state-machine/auth/auth.ts";
 import { CommandKind, decodeCommand, kindOf } from "../../state-machine/command.ts";
 import { type CommandResult, Keyspace } from "../../state-machine/keyspace.ts";

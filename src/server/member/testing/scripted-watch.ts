@@ -5,7 +5,7 @@ import type { Clock } from "../../../environment.ts";
 import { type WatchResponse, WatchResponseSchema } from "../../../shared/wire/gen/etcdserverpb/watch_pb.ts";
 import { Access } from "../access/access.ts";
 import { ClusterView } from "../cluster-view.ts";
-import type { BidiCall } from "../front-door.ts";
+import type { BidiCall } from "../grpc-listener.ts";
 import { watchMethods } from "../services/watch.ts";
 import type { FakeReplica } from "./fake-replica.ts";
 

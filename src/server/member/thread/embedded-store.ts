@@ -1,5 +1,5 @@
-import { attentiveClock } from "../../../client/connection/attentive-clock.ts";
 import type { Channel, Dialler } from "../../../client/connection/channel.ts";
+import { attentiveClock } from "../../../client/connection/io-first-clock.ts";
 import { nodeDiagnostics } from "../../../client/connection/node-diagnostics.ts";
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";

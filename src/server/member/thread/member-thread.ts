@@ -13,13 +13,13 @@ import { storeErrors } from "../../../client/connection/errors.ts";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { nullLogger } from "../../../shared/node/logger.ts";
-import { stayAlive } from "../../../shared/node/stay-alive.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { nodeFlags } from "../memory-limit.ts";
-import { errorOf } from "./error-note.ts";
 import { withOptionNames } from "./options.ts";
 import { type FromThread, STOP, type ThreadPlan, type ToThread } from "./protocol.ts";
+import { errorOf } from "./serialized-error.ts";
 
 /** Longer than a member needs to hand leadership over and to write what is left. */
 const STOP_LIMIT_MS = 15_000;

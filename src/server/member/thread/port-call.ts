@@ -2,7 +2,7 @@
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { Flow } from "../../../shared/grpc/fair-queue.ts";
-import type { BidiCall, Method } from "../front-door.ts";
+import type { BidiCall, Method } from "../grpc-listener.ts";
 import { errorFor } from "../messages.ts";
 import { type FromMember, type Metadata, REPLY_COST, WINDOW_BYTES } from "./protocol.ts";
 

@@ -8,10 +8,10 @@ import type { CallFailure } from "../../../client/connection/channel.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { Method as WireMethod } from "../../../shared/wire/methods.ts";
-import type { BidiCall, Call, Method, StreamCall } from "../front-door.ts";
-import { Parcels } from "./parcel.ts";
+import type { BidiCall, Call, Method, StreamCall } from "../grpc-listener.ts";
+import { Parcels } from "./message-batch.ts";
 import { PortChannel } from "./port-channel.ts";
-import { PortDoor } from "./port-door.ts";
+import { PortDoor } from "./port-server.ts";
 import { WINDOW_BYTES } from "./protocol.ts";
 
 const NOTHING = new Uint8Array(0);

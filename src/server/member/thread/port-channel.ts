@@ -8,12 +8,12 @@ import {
   type OutboundStream,
   type StreamEvents,
 } from "../../../client/connection/channel.ts";
+import { givenUp, overdue, unavailable, unreadable, unsendable } from "../../../client/connection/no-response.ts";
 import { fromQuorate } from "../../../client/connection/no-space.ts";
-import { givenUp, overdue, unavailable, unreadable, unsendable } from "../../../client/connection/unanswered.ts";
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
-import { type Parcel, Parcels, unpack } from "./parcel.ts";
+import { type Parcel, Parcels, unpack } from "./message-batch.ts";
 import { PortStream, type Receiver } from "./port-stream.ts";
 import type { FromMember, FromProgram, Metadata } from "./protocol.ts";
 

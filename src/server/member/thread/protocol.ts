@@ -2,14 +2,14 @@
  * What goes between a program and its member's thread: two ways, so that a member that ends is heard before all that it
  * has left unanswered.
  *
- * - Calls go through a port of their own, as parcels (`parcel.ts`): requests and answers in the encoding of the wire. A
+ * - Calls go through a port of their own, as parcels (`message-batch.ts`): requests and answers in the encoding of the wire. A
  *   call's number is the program's, and is used once.
  * - The member's life goes between the thread and who started it: begun or refused, failed, stopped, and its log lines.
  */
 import type { MessagePort } from "node:worker_threads";
 import type { GrpcStatus } from "../../../errors.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { ErrorNote } from "./error-note.ts";
+import type { ErrorNote } from "./serialized-error.ts";
 
 export type Metadata = Readonly<Record<string, string>>;
 

@@ -3,9 +3,9 @@ import { parentPort, workerData } from "node:worker_threads";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { nullLogger } from "../../../shared/node/logger.ts";
-import { stayAlive } from "../../../shared/node/stay-alive.ts";
-import type { Replica } from "../../replica/face.ts";
+import type { Replica } from "../../replica/interface.ts";
 import type { RunningMember } from "../assemble.ts";
 import { unlessDiskStaysFull } from "../disk-full-deadline.ts";
 import { startMemberBehind } from "../member.ts";
@@ -13,9 +13,9 @@ import { capacityOf, fitDataLimits, keyReserveBytes } from "../memory-budget.ts"
 import { memoryLimits } from "../memory-limit.ts";
 import { type CallTable, startServer } from "../server.ts";
 import { serveSocket } from "../sharing/listener.ts";
-import { noteOf } from "./error-note.ts";
-import { PortDoor } from "./port-door.ts";
+import { PortDoor } from "./port-server.ts";
 import { type FromThread, type LogLevel, STOP, type ThreadPlan, type ToThread } from "./protocol.ts";
+import { noteOf } from "./serialized-error.ts";
 
 const { options, logs, nodeFlags, calls, socketPath } = workerData as ThreadPlan;
 const callTable = Promise.withResolvers<CallTable>();

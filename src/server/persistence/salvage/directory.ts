@@ -2,7 +2,7 @@
 import type { Disk, DiskFile, GroupId } from "../../../environment.ts";
 import { EntryKind, type Position } from "../../consensus/engine.ts";
 import { decodeMembershipEntry, type Membership } from "../../consensus/membership.ts";
-import { isIoError, isMissing } from "../fault.ts";
+import { isIoError, isMissing } from "../errors.ts";
 import { logName, snapshotsName } from "../open-storage.ts";
 import { RecordType } from "../record.ts";
 import { maxSegmentFileBytes } from "../replay.ts";

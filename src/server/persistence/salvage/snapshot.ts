@@ -1,6 +1,6 @@
 /** Reads a snapshot that may be damaged, replacing bad blocks from other members' copies. */
 import type { Disk, DiskFile } from "../../../environment.ts";
-import { corrupt } from "../fault.ts";
+import { corrupt } from "../errors.ts";
 import {
   blockBytes,
   blockChecksum,

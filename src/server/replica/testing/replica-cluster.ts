@@ -2,7 +2,7 @@
 
 import type { Clock, Disk, Environment, Logger, MemberId, Network } from "../../../environment.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
-import { benchClock } from "../../../simulator/virtual/testing/bench-clock.ts";
+import { benchClock } from "../../../simulator/virtual/testing/test-clock.ts";
 import type { Timeline } from "../../../simulator/virtual/timeline.ts";
 import type { EngineOptions } from "../../consensus/engine.ts";
 import { type EngineKind, engines } from "../../consensus/engines.ts";

@@ -14,8 +14,8 @@ import type {
 } from "../../../shared/wire/kv.ts";
 import { NO_RANGE } from "../../../shared/wire/request-codec.ts";
 import { type Command, encodeCommand } from "../command.ts";
-import type { KeyspaceHash, KeyspaceImage } from "../image.ts";
 import { type CommandResult, Keyspace, KeyspaceLoader } from "../keyspace.ts";
+import type { KeyspaceHash, KeyspaceImage } from "../snapshot-writer.ts";
 
 export const NO_PUT: PutRequest = {
   key: "k",

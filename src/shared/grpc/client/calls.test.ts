@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus } from "../../../errors.ts";
 import { ErrorCode, Flag, FrameType, frame } from "../http2/frames.ts";
-import { prefixed } from "../testing/hand-client.ts";
-import { HEAD } from "./testing/hand-server.ts";
+import { prefixed } from "../testing/raw-client.ts";
+import { HEAD } from "./testing/raw-server.ts";
 import { TestClient } from "./testing/test-client.ts";
 
 test("a call leaves with all that gRPC wants to be said, and brings its answer", () => {

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { ErrorCode, FrameType, frame, Setting, settingsFrame, windowUpdateFrame } from "../http2/frames.ts";
-import { prefixed, Script } from "../testing/hand-client.ts";
-import { HEAD } from "./testing/hand-server.ts";
+import { prefixed, Script } from "../testing/raw-client.ts";
+import { HEAD } from "./testing/raw-server.ts";
 import { type Made, TestClient } from "./testing/test-client.ts";
 
 function concat(pieces: readonly Uint8Array[]): Uint8Array {

@@ -4,8 +4,8 @@ import { ErrorCode } from "../http2/frames.ts";
 import type { Linked, LinkedQueue } from "../http2/linked-queue.ts";
 import { type MessageTaker, readMessages } from "../message-reader.ts";
 import type { PartialMessage } from "../partial-message.ts";
-import { type AnswerHead, statusOfHttp } from "./answer-head.ts";
 import type { AnswerConsumer, ClientStream, StreamFault } from "./client-stream.ts";
+import { type AnswerHead, statusOfHttp } from "./response-headers.ts";
 
 /** Why no server said how a call ended. */
 export interface CallFault {

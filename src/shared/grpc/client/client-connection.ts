@@ -18,7 +18,8 @@ import {
   tooMuch,
   windowTooLarge,
   wrongLength,
-} from "../http2/faults.ts";
+} from "../http2/errors.ts";
+import type { Flushable, Turn } from "../http2/flush-scheduler.ts";
 import { FrameReader } from "../http2/frame-reader.ts";
 import {
   DEFAULT_WINDOW,
@@ -43,11 +44,10 @@ import { HeaderReader } from "../http2/header-reader.ts";
 import { Sender } from "../http2/sender.ts";
 import { readSettings } from "../http2/settings.ts";
 import type { Slab } from "../http2/slab.ts";
-import type { Flushable, Turn } from "../http2/turn.ts";
-import { type AnswerHead, readAnswerHead } from "./answer-head.ts";
 import { type AnswerConsumer, ClientStream, STREAM_WINDOW, type StreamFault } from "./client-stream.ts";
 import { ClientStreams } from "./client-streams.ts";
 import { RequestFraming } from "./request-framing.ts";
+import { type AnswerHead, readAnswerHead } from "./response-headers.ts";
 
 /** Bytes that a server may have on their way on one connection. They are taken as they come, so it is one number for all. */
 const CONNECTION_WINDOW = 16 << 20;

@@ -11,7 +11,7 @@
  */
 import { Flag } from "../http2/frames.ts";
 import { Outgoing } from "../http2/outgoing.ts";
-import type { AnswerHead } from "./answer-head.ts";
+import type { AnswerHead } from "./response-headers.ts";
 
 /** Bytes of DATA that a server may have on their way to one stream. */
 export const STREAM_WINDOW: number = 1 << 20;

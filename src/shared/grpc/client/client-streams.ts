@@ -3,7 +3,7 @@
  *
  *     waiting: the server takes no more at once ──▶ admitted: with a number ──▶ removed; the last are remembered
  */
-import { ConnectionError, mustNotBeIdle, protocolError } from "../http2/faults.ts";
+import { ConnectionError, mustNotBeIdle, protocolError } from "../http2/errors.ts";
 import { ErrorCode, LARGEST_STREAM_ID } from "../http2/frames.ts";
 import { LinkedQueue } from "../http2/linked-queue.ts";
 import { Streams } from "../http2/streams.ts";

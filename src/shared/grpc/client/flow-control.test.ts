@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_WINDOW, ErrorCode, FrameType, Setting } from "../http2/frames.ts";
-import { prefixed } from "../testing/hand-client.ts";
+import { prefixed } from "../testing/raw-client.ts";
 import { TestClient } from "./testing/test-client.ts";
 
 test("a request waits for its stream's window, byte by byte if it must, its prefix too; only then it may have arrived", () => {

@@ -5,7 +5,7 @@
  *       ▲            │ deadlines, messages, status     request-blocks: header blocks, each encoded once
  *       └────────────┴──── client-connection ◀── http2/frame-reader, hpack/
  *
- * It exists for the same reason as the server's (`door.ts`): a call costs a library more than all that a member and we do
+ * It exists for the same reason as the server's (`server.ts`): a call costs a library more than all that a member and we do
  * for it. It promises that each call ends, with what the server said or with why it said nothing, and whether the request
  * may have arrived; that calls of one event leave in one write; and that answers which came in time are not taken for
  * late. It does not repeat calls, connects to nobody, and must not know what messages mean.

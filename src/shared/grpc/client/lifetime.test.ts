@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Turn } from "../http2/flush-scheduler.ts";
 import { ErrorCode, Flag, FrameType, frame, LARGEST_STREAM_ID } from "../http2/frames.ts";
 import { Slab } from "../http2/slab.ts";
-import { Turn } from "../http2/turn.ts";
 import { ManualClock } from "../testing/manual-clock.ts";
-import { bytesOf } from "../testing/test-door.ts";
+import { bytesOf } from "../testing/test-server.ts";
 import { ClientConnection } from "./client-connection.ts";
 import type { AnswerConsumer } from "./client-stream.ts";
-import { HandServer } from "./testing/hand-server.ts";
+import { HandServer } from "./testing/raw-server.ts";
 import { TestClient } from "./testing/test-client.ts";
 
 test("the server has greeted with its first SETTINGS", () => {

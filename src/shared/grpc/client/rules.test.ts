@@ -11,9 +11,9 @@ import {
   settingsFrame,
   windowUpdateFrame,
 } from "../http2/frames.ts";
-import { type Pairs, prefixed } from "../testing/hand-client.ts";
-import { bytesOf } from "../testing/test-door.ts";
-import { HEAD } from "./testing/hand-server.ts";
+import { type Pairs, prefixed } from "../testing/raw-client.ts";
+import { bytesOf } from "../testing/test-server.ts";
+import { HEAD } from "./testing/raw-server.ts";
 import { TestClient } from "./testing/test-client.ts";
 
 const nothing = new Uint8Array(0);

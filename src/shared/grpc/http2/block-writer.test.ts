@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TestClient } from "../client/testing/test-client.ts";
-import type { Received } from "../testing/hand-client.ts";
-import { TestDoor } from "../testing/test-door.ts";
+import type { Received } from "../testing/raw-client.ts";
+import { TestDoor } from "../testing/test-server.ts";
 import { FrameType, Setting, settingsFrame } from "./frames.ts";
 
 /** First bytes of the header blocks that came. */

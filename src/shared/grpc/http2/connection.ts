@@ -10,7 +10,7 @@ import type { CallPeer } from "../call.ts";
 import { type FairQueue, Flow } from "../fair-queue.ts";
 import type { Field } from "../hpack/field.ts";
 import type { ReadScheduler } from "../read-scheduler.ts";
-import { AnswerFraming } from "./answer-framing.ts";
+import { Patience } from "./abuse-limits.ts";
 import { BdpProbe } from "./bdp-probe.ts";
 import {
   ConnectionError,
@@ -22,7 +22,8 @@ import {
   protocolError,
   windowTooLarge,
   wrongLength,
-} from "./faults.ts";
+} from "./errors.ts";
+import type { Turn } from "./flush-scheduler.ts";
 import { FrameReader } from "./frame-reader.ts";
 import {
   DEFAULT_WINDOW,
@@ -42,14 +43,13 @@ import { HeaderAssembly } from "./header-assembly.ts";
 import { HeaderReader } from "./header-reader.ts";
 import { Lifetime } from "./lifetime.ts";
 import type { Limits } from "./limits.ts";
-import { Patience } from "./patience.ts";
-import { flawOfTrailers, type RequestHead } from "./request-head.ts";
+import { flawOfTrailers, type RequestHead } from "./request-headers.ts";
+import { AnswerFraming } from "./response-framing.ts";
 import { Sender } from "./sender.ts";
 import { readSettings } from "./settings.ts";
 import type { Slab } from "./slab.ts";
 import { Stream, type StreamConsumer } from "./stream.ts";
 import { Streams } from "./streams.ts";
-import type { Turn } from "./turn.ts";
 
 /** Bytes that a client may have on their way on one connection. They are taken as they come, so it is one number for all. */
 const CONNECTION_WINDOW = 8 << 20;

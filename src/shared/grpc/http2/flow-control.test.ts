@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { prefixed, requestFields } from "../testing/hand-client.ts";
-import { bytesOf, TestDoor, text } from "../testing/test-door.ts";
+import { prefixed, requestFields } from "../testing/raw-client.ts";
+import { bytesOf, TestDoor, text } from "../testing/test-server.ts";
 import { DEFAULT_WINDOW, ErrorCode, FrameType, Setting } from "./frames.ts";
 
 const BIDI = requestFields("/t.T/Bidi");

@@ -8,7 +8,7 @@
  * that a peer which sends byte by byte costs no more work than its bytes.
  */
 import { allocate } from "../../wire/allocate.ts";
-import { ConnectionError } from "./faults.ts";
+import { ConnectionError } from "./errors.ts";
 import { DEFAULT_MAX_FRAME, ErrorCode, FRAME_HEADER_BYTES, lengthAt, PREFACE } from "./frames.ts";
 
 export interface FrameHandler {

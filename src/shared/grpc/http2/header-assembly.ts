@@ -2,7 +2,7 @@
  * Header blocks out of HEADERS and the CONTINUATION frames behind it (RFC 9113 §6.2, §6.10). A block that stands in one
  * frame, as all of decent peers do, is not copied.
  */
-import { mustHaveStream, protocolError, tooMuch, wrongLength } from "./faults.ts";
+import { mustHaveStream, protocolError, tooMuch, wrongLength } from "./errors.ts";
 import { Flag } from "./frames.ts";
 import type { Limits } from "./limits.ts";
 

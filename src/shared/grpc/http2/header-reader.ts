@@ -4,7 +4,7 @@
  */
 import { HpackDecoder } from "../hpack/decoder.ts";
 import type { Field } from "../hpack/field.ts";
-import { ConnectionError } from "./faults.ts";
+import { ConnectionError } from "./errors.ts";
 import { ErrorCode } from "./frames.ts";
 
 /** Octets of our dynamic table: what every endpoint begins with, so that clients need not be told. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { requestFields } from "../testing/hand-client.ts";
-import { bytesOf, TestDoor } from "../testing/test-door.ts";
+import { requestFields } from "../testing/raw-client.ts";
+import { bytesOf, TestDoor } from "../testing/test-server.ts";
 import { ErrorCode, Flag, FrameType, frame, LARGEST_STREAM_ID, settingsFrame } from "./frames.ts";
 
 const GOAWAY = frame(FrameType.goAway, 0, 0, new Uint8Array(8));

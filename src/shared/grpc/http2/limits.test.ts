@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type HandClient, type Pairs, prefixed, requestFields } from "../testing/hand-client.ts";
-import { bytesOf, TestDoor } from "../testing/test-door.ts";
+import { type HandClient, type Pairs, prefixed, requestFields } from "../testing/raw-client.ts";
+import { bytesOf, TestDoor } from "../testing/test-server.ts";
 import { ErrorCode, FrameType, frame, Setting, settingsFrame } from "./frames.ts";
 
 const HOLD = requestFields("/t.T/Hold");

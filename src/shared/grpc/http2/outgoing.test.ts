@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { TestDoor } from "../testing/test-door.ts";
+import { TestDoor } from "../testing/test-server.ts";
 
 test("messages that are out are kept no longer, also while others always wait behind them", async () => {
   setFlagsFromString("--expose-gc");

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { requestFields, type Script } from "../testing/hand-client.ts";
-import { TestDoor } from "../testing/test-door.ts";
+import { requestFields, type Script } from "../testing/raw-client.ts";
+import { TestDoor } from "../testing/test-server.ts";
 import { ErrorCode, Flag, FrameType, frame, settingsFrame, windowUpdateFrame } from "./frames.ts";
 
 const NOTHING = new Uint8Array(0);

@@ -1,5 +1,5 @@
 /** What a peer's SETTINGS say, checked (RFC 9113 §6.5.2). */
-import { ConnectionError, protocolError, wrongLength } from "./faults.ts";
+import { ConnectionError, protocolError, wrongLength } from "./errors.ts";
 import { DEFAULT_MAX_FRAME, ErrorCode, LARGEST_FRAME, LARGEST_WINDOW, Setting, uint32At } from "./frames.ts";
 
 const SETTING_BYTES = 6;

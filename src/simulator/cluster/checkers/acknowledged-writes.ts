@@ -7,9 +7,9 @@
 import type { Call, History, HistoryChecker, TrueChange, Truth, Violation } from "../history.ts";
 import { attribute, isEffect } from "./attribution.ts";
 import { type AnsweredKvCall, hasChanged, isAnswered, isAnsweredKv, isRefused, mayWrite } from "./client-calls.ts";
+import { callTable, callText, kvText, quoted, violation } from "./describe.ts";
 import { executeAnswered, type KeyChange } from "./kv-execution.ts";
-import { callTable, callText, kvText, quoted, violation } from "./narration.ts";
-import { TrueStore } from "./true-store.ts";
+import { TrueStore } from "./reference-store.ts";
 
 const NAME = "acknowledged writes";
 

@@ -5,7 +5,7 @@ import { isKvRequest, isUnknown, visitOps } from "./client-calls.ts";
 import { isInRange } from "./key-range.ts";
 import { isSame } from "./key-values.ts";
 import { type KeyChange, possibleEffects } from "./kv-execution.ts";
-import type { TrueStore } from "./true-store.ts";
+import type { TrueStore } from "./reference-store.ts";
 
 /**
  * A call of unknown outcome for each of some changes, no call for two: one that was invoked before the change, and would

@@ -4,7 +4,7 @@
 import { GrpcStatus } from "../../../errors.ts";
 import type { Call, Truth, Violation } from "../history.ts";
 import { isAnswered, isRefused, isSerializable, rangesOf } from "./client-calls.ts";
-import { callTable, callText, violation } from "./narration.ts";
+import { callTable, callText, violation } from "./describe.ts";
 
 export function checkCompactedReads(property: string, calls: readonly Call[], truth: Truth): Violation | null {
   const compactions = calls.filter(({ request }) => request.type === "compact");

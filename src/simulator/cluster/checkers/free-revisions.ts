@@ -1,7 +1,7 @@
 /** Revisions that calls without an answer, or ends of leases, may have taken: those that no change in an answer names. */
 import type { Call } from "../history.ts";
 import { type AnsweredCall, hasChanged, isAnswered, isSerializable } from "./client-calls.ts";
-import { FIRST_REVISION } from "./true-store.ts";
+import { FIRST_REVISION } from "./reference-store.ts";
 
 export class FreeRevisions {
   readonly #free: readonly number[];

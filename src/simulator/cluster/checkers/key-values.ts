@@ -6,8 +6,8 @@ import {
   type RangeResult,
   SortOrder,
 } from "../../../shared/wire/kv.ts";
+import { kvText, quoted } from "./describe.ts";
 import type { KeyRange } from "./key-range.ts";
-import { kvText, quoted } from "./narration.ts";
 
 /** An answer that is not what it must be. */
 export interface Discrepancy {

@@ -12,9 +12,9 @@ import type { ResponseOp } from "../../../shared/wire/kv.ts";
 import type { Call, ClientResult, TrueChange } from "../history.ts";
 import { isAnsweredKv, type KvRequest } from "./client-calls.ts";
 import { type Execution, executeAnswered, possibleEffects } from "./kv-execution.ts";
+import { TrueStore } from "./reference-store.ts";
 import type { StoreView } from "./store-view.ts";
 import { ALL_KEYS, compare, put, read, remove, txn, version } from "./testing/requests.ts";
-import { TrueStore } from "./true-store.ts";
 
 /** `a` and `b` at revisions 2 and 3, `c` of 4 deleted at 5. */
 const CHANGES: TrueChange[] = [

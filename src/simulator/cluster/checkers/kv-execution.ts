@@ -17,6 +17,7 @@ import type {
   TxnResult,
 } from "../../../shared/wire/kv.ts";
 import { type AnsweredKvCall, hasChanged, type KvRequest } from "./client-calls.ts";
+import { compareText, quoted } from "./describe.ts";
 import { isInRange, type KeyRange } from "./key-range.ts";
 import {
   type Discrepancy,
@@ -27,7 +28,6 @@ import {
   rangeResult,
 } from "./key-values.ts";
 import { outcomes } from "./kv-comparison.ts";
-import { compareText, quoted } from "./narration.ts";
 import type { StoreView } from "./store-view.ts";
 
 /** A key as a call leaves it; null: deleted. Those that the view does not cover are not among them. */

@@ -5,8 +5,8 @@
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { type AnsweredKvCall, forEachKv } from "./client-calls.ts";
+import { callText, kvText, quoted } from "./describe.ts";
 import type { KvScope } from "./kv-scope.ts";
-import { callText, kvText, quoted } from "./narration.ts";
 
 export interface Fact {
   readonly key: ByteString;

@@ -27,6 +27,7 @@
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { Call } from "../history.ts";
 import { type AnsweredKvCall, isAnsweredKv, rangesOf } from "./client-calls.ts";
+import { kvText, quoted } from "./describe.ts";
 import { FreeRevisions } from "./free-revisions.ts";
 import type { KeyRange } from "./key-range.ts";
 import { executeAnswered, type KeyChange, possibleEffects } from "./kv-execution.ts";
@@ -35,9 +36,8 @@ import { isChange, type KvCall, KvProfiles } from "./kv-profiles.ts";
 import type { KvScope } from "./kv-scope.ts";
 import type { Model, Parts, Step } from "./linearization-search.ts";
 import { NamedRevisions } from "./named-revisions.ts";
-import { kvText, quoted } from "./narration.ts";
+import { FIRST_REVISION } from "./reference-store.ts";
 import type { StoreView } from "./store-view.ts";
-import { FIRST_REVISION } from "./true-store.ts";
 
 interface Version {
   readonly revision: number;

@@ -9,9 +9,9 @@
 import type { LeaseId } from "../../../shared/wire/kv.ts";
 import type { History, HistoryChecker, TrueLease, Truth, Violation } from "../history.ts";
 import { type AnsweredCall, isAnswered, isRefused } from "./client-calls.ts";
-import { checkSightings } from "./lease-sightings.ts";
+import { callTable, callText, quoted, violation } from "./describe.ts";
+import { checkSightings } from "./lease-reads.ts";
 import { Attachments, LeaseTerms } from "./lease-terms.ts";
-import { callTable, callText, quoted, violation } from "./narration.ts";
 
 const NAME = "lease safety";
 /** Milliseconds that fractions may lose in a clock's arithmetic. */

@@ -7,12 +7,12 @@ import type { Call, HistoryChecker, Truth, Violation } from "../history.ts";
 import { attribute } from "./attribution.ts";
 import { hasChanged, isAnswered, isKvRequest, isSerializable, isUnknown, mayWrite } from "./client-calls.ts";
 import { checkCompactedReads } from "./compacted-reads.ts";
+import { callTable, callText, violation } from "./describe.ts";
 import { KvModel } from "./kv-model.ts";
 import type { KvCall } from "./kv-profiles.ts";
 import { KvScope } from "./kv-scope.ts";
 import { type Attempt, findLinearization } from "./linearization-search.ts";
-import { callTable, callText, violation } from "./narration.ts";
-import { FIRST_REVISION, TrueStore } from "./true-store.ts";
+import { FIRST_REVISION, TrueStore } from "./reference-store.ts";
 
 const NAME = "linearizability";
 /** Steps of the search before it gives up, a second or two: to rule out all orders of many calls may take any number. */

@@ -12,7 +12,7 @@
 import { type ByteString, CompareResult, CompareTarget } from "../../../shared/wire/kv.ts";
 import type { Call, GuardedWrite, History, HistoryChecker, Truth, Violation } from "../history.ts";
 import { type AnsweredKvCall, isAnsweredKv } from "./client-calls.ts";
-import { alignedTable, callTable, callText, quoted, violation } from "./narration.ts";
+import { alignedTable, callTable, callText, quoted, violation } from "./describe.ts";
 
 const NAME = "lock safety";
 

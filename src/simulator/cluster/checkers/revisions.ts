@@ -4,7 +4,7 @@
  */
 import type { Call, HistoryChecker, Violation } from "../history.ts";
 import { type AnsweredCall, hasChanged, isAnswered, isSerializable } from "./client-calls.ts";
-import { callTable, callText, violation } from "./narration.ts";
+import { callTable, callText, violation } from "./describe.ts";
 
 const NAME = "revisions";
 

@@ -10,10 +10,10 @@
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { History, HistoryChecker, Violation } from "../history.ts";
 import { type AnsweredKvCall, hasChanged, isAnsweredKv, isSerializable, madeOps, tellsAll } from "./client-calls.ts";
+import { callTable, callText, kvText, quoted, violation } from "./describe.ts";
 import { isInRange, type KeyRange } from "./key-range.ts";
 import { executeAnswered } from "./kv-execution.ts";
-import { callTable, callText, kvText, quoted, violation } from "./narration.ts";
-import { TrueStore } from "./true-store.ts";
+import { TrueStore } from "./reference-store.ts";
 
 const NAME = "session guarantees";
 

@@ -11,10 +11,10 @@
  */
 import type { ByteString, WatchEvent } from "../../../shared/wire/kv.ts";
 import type { HistoryChecker, TrueChange, Violation, WatchMessage, WatchRecord } from "../history.ts";
+import { alignedTable, kvText, quoted, rangeText, violation } from "./describe.ts";
 import { isInRange, type KeyRange } from "./key-range.ts";
 import { isSame, isSameOrNone } from "./key-values.ts";
-import { alignedTable, kvText, quoted, rangeText, violation } from "./narration.ts";
-import { FIRST_REVISION, TrueStore } from "./true-store.ts";
+import { FIRST_REVISION, TrueStore } from "./reference-store.ts";
 
 const NAME = "watch guarantees";
 /** Messages told before the one that is wrong. */

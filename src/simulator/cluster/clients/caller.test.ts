@@ -5,7 +5,7 @@ import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { settle } from "../../virtual/testing/settle.ts";
 import type { Call } from "../history.ts";
 import { drawPlan } from "../plan/draw.ts";
-import { Line } from "../world/line.ts";
+import { Line } from "../world/client-link.ts";
 import { World } from "../world/world.ts";
 import { Caller } from "./caller.ts";
 

@@ -4,7 +4,7 @@
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { Call, ClientRequest, Outcome } from "../history.ts";
-import type { Ending, Line } from "../world/line.ts";
+import type { Ending, Line } from "../world/client-link.ts";
 import type { World } from "../world/world.ts";
 import { decodeAnswer, encodeRequest } from "./codec.ts";
 import type { Recorder } from "./recorder.ts";

@@ -13,7 +13,7 @@ import {
 import type { WatchResponse } from "../../../shared/wire/kv.ts";
 import { decodeWatchResponse } from "../../../shared/wire/watch-codec.ts";
 import type { WatchRecord } from "../history.ts";
-import type { LineCall } from "../world/line.ts";
+import type { LineCall } from "../world/client-link.ts";
 import type { Caller } from "./caller.ts";
 import { KEY_END, KEY_PREFIX } from "./kv-client.ts";
 

@@ -2,8 +2,8 @@
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { WorldMember } from "../world/member.ts";
 import type { World } from "../world/world.ts";
-import { Atlas } from "./atlas.ts";
 import { damageFile, loseFile, misdirectWrite } from "./damage.ts";
+import { Atlas } from "./damage-budget.ts";
 import { describeFault, type Fault } from "./fault.ts";
 import { Operator } from "./operator.ts";
 

@@ -1,5 +1,5 @@
 /** The person who runs the cluster: adds, promotes, removes and replaces members, and asks again when it did not work. */
-import type { Replica } from "../../../server/replica/face.ts";
+import type { Replica } from "../../../server/replica/interface.ts";
 import type { WorldMember } from "../world/member.ts";
 import type { World } from "../world/world.ts";
 

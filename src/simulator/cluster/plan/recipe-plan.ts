@@ -4,7 +4,7 @@
  * sessions live for whole seconds, and the checkers of plain calls know every write that is made, which recipes hide.
  */
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
-import type { Keepalive } from "../programs/network-channel.ts";
+import type { Keepalive } from "../client-processes/network-channel.ts";
 import type { TransactionName, TransactionPlan } from "./transaction-plan.ts";
 import type { WorkName, WorkPlan } from "./work-plan.ts";
 
@@ -47,7 +47,7 @@ export const programFaultKinds = {
   pauseVault: "a transaction participant is paused (SIGSTOP)",
 } as const;
 export type ProgramFaultKind = keyof typeof programFaultKinds;
-/** Those of participants of transactions that are no stores (`simulator/cluster/transactions/vault.ts`). */
+/** Those of participants of transactions that are no stores (`simulator/cluster/transactions/sim-database.ts`). */
 export type VaultFaultKind = "crashVault" | "killVault" | "pauseVault";
 
 /** Of clusters that are never so large. */

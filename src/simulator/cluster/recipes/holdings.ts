@@ -1,8 +1,8 @@
 /** Writes down who holds what, and until when by its own knowledge. */
 import type { Session } from "../../../client/session/session.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
+import type { ProgramLife } from "../client-processes/client-process.ts";
 import type { Moment } from "../history.ts";
-import type { ProgramLife } from "../programs/program.ts";
 import type { Holding } from "./history.ts";
 
 /** How something is held, beside what the hold itself says. */

@@ -1,6 +1,6 @@
 /** Writes down what programs see, in the sequence of all that happens. */
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import type { ProgramLife } from "../programs/program.ts";
+import type { ProgramLife } from "../client-processes/client-process.ts";
 import type { Change, DrawnId, Fate, FencedWrite, Holding, PassedWait, RecipeHistory, SeenLeader } from "./history.ts";
 import { HoldingRecorder } from "./holdings.ts";
 

@@ -12,17 +12,17 @@ import { pick } from "../../../shared/arguments/check.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import { VirtualMachine } from "../../virtual/machine.ts";
 import { streamFrom } from "../../virtual/random.ts";
+import { Program, type ProgramLife } from "../client-processes/client-process.ts";
 import type { Moment } from "../history.ts";
 import type { RecipePlan, UseName } from "../plan/recipe-plan.ts";
-import { Program, type ProgramLife } from "../programs/program.ts";
 import { TransactionRecorder } from "../transactions/recorder.ts";
+import { Vault } from "../transactions/sim-database.ts";
 import { undecided } from "../transactions/undecided.ts";
-import { Vault } from "../transactions/vault.ts";
 import { WorkRecorder } from "../work/recorder.ts";
 import type { World } from "../world/world.ts";
+import { type Stage, User } from "./client-context.ts";
+import { roles, uses } from "./operations.ts";
 import { RecipeRecorder } from "./recorder.ts";
-import { type Stage, User } from "./user.ts";
-import { roles, uses } from "./uses.ts";
 
 /** What a recipe may be rejected with, and what its header says of it. */
 const EXPECTED: ReadonlySet<string> = new Set([

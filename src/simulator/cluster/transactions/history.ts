@@ -4,7 +4,7 @@
  */
 import type { Moment, Truth, Violation } from "../history.ts";
 import type { SagaHistory } from "./saga-history.ts";
-import type { Balance, VaultEntry } from "./vault-book.ts";
+import type { Balance, VaultEntry } from "./sim-database-state.ts";
 
 /** By which the participants that are stores are known: the coordinator's own, and the other one. */
 export const STORE = "kv";

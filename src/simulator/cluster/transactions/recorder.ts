@@ -1,6 +1,7 @@
 /** Writes down what programs see of transactions, in the sequence of all that happens. */
+
+import type { ProgramLife } from "../client-processes/client-process.ts";
 import type { Moment } from "../history.ts";
-import type { ProgramLife } from "../programs/program.ts";
 import type { AccountRead, AccountWrite, Transfer } from "./history.ts";
 import { SagaRecorder } from "./saga-history.ts";
 

@@ -1,6 +1,7 @@
 /** What programs saw of sagas. What their steps have done is in the cluster's history, below `SERVED`. */
+
+import type { ProgramLife } from "../client-processes/client-process.ts";
 import type { Moment } from "../history.ts";
-import type { ProgramLife } from "../programs/program.ts";
 import type { Fate } from "../recipes/history.ts";
 
 export const SAGA_TYPE = "order";

@@ -1,7 +1,7 @@
 /** What is left of transactions that are not over: nothing may be, once everything is well. */
 import { SLOTS, slotRecordOf } from "../../../client/transactions/coordinator/records.ts";
 import type { KeyValue, TxnRequest } from "../../../shared/wire/kv.ts";
-import type { Vault } from "./vault.ts";
+import type { Vault } from "./sim-database.ts";
 
 /** Branches and locks, of both stores; sagas under way. */
 const IN_DOUBT = /^((annex\/)?txn\/(branch|write|read|range)\/|saga\/[^/]+\/\/l\/)/;

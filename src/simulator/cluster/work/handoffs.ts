@@ -1,5 +1,5 @@
+import type { Marks } from "../coverage.ts";
 import type { Truth } from "../history.ts";
-import type { Marks } from "../marks.ts";
 
 export const HANDOFF_MARK = "queue message handed off";
 /** A consumer's inbox key: see `Layout.inbox`. */

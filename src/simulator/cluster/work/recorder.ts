@@ -2,8 +2,8 @@
 import type { Delivery } from "../../../client/work/queue/delivery.ts";
 import type { Sent } from "../../../client/work/queue/sender.ts";
 import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
+import type { ProgramLife } from "../client-processes/client-process.ts";
 import type { Moment } from "../history.ts";
-import type { ProgramLife } from "../programs/program.ts";
 import type { Fate, Holding } from "../recipes/history.ts";
 import { HoldingRecorder } from "../recipes/holdings.ts";
 import type {

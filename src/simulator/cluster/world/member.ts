@@ -12,7 +12,7 @@ import type { MemberTuning } from "../../../server/member/member-tuning.ts";
 import type { GroupReplica } from "../../../server/replica/replica.ts";
 import type { VirtualMachine } from "../../virtual/machine.ts";
 import type { VirtualProcess } from "../../virtual/process.ts";
-import { Front } from "./front.ts";
+import { Front } from "./member-endpoint.ts";
 
 export type MemberState =
   /** No process. */

@@ -1,6 +1,6 @@
 import type { Clock } from "../../../environment.ts";
 import { WatchPacer } from "../../../server/member/services/watch-pacer.ts";
-import type { Marks } from "../marks.ts";
+import type { Marks } from "../coverage.ts";
 
 /** The production pacer, with a coverage mark for each response that it delays. */
 export class ObservedPacer extends WatchPacer {

@@ -5,13 +5,13 @@
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Engine, EngineOptions, EngineStart, Input, Status } from "../../../server/consensus/engine.ts";
 import type { EngineKind } from "../../../server/consensus/engines.ts";
-import { Properties } from "../../../server/consensus/properties/properties.ts";
-import type { EngineObserver } from "../../../server/consensus/watched-engine.ts";
+import { Properties } from "../../../server/consensus/invariant-checks/properties.ts";
+import type { EngineObserver } from "../../../server/consensus/observed-engine.ts";
 import { Recorder } from "../clients/recorder.ts";
-import { Marks } from "../marks.ts";
+import { Marks } from "../coverage.ts";
 import type { Plan } from "../plan/plan.ts";
+import { describeEntry, fingerprintOf, TruthKeeper } from "../reference-history.ts";
 import type { Trace } from "../trace.ts";
-import { describeEntry, fingerprintOf, TruthKeeper } from "../truth.ts";
 import type { WorldMember } from "./member.ts";
 
 /** What it needs of the world that it observes. */

@@ -1,7 +1,7 @@
 import type { Connection, Environment, Listener } from "../../../environment.ts";
 import type { VirtualMachine } from "../machine.ts";
 import type { VirtualProcess } from "../process.ts";
-import type { MachineRoom } from "./machine-room.ts";
+import type { MachineRoom } from "./fixture.ts";
 
 export interface ConnectionPair {
   readonly room: MachineRoom;

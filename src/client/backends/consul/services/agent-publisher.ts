@@ -5,10 +5,10 @@
 import { nodeRandom } from "../../../../shared/node/random.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { CallOptions } from "../../../connection/store.ts";
+import { Wait } from "../../../context/operation-context.ts";
 import { taken } from "../../../discovery/registry/errors.ts";
 import type { InstanceDescription } from "../../../discovery/registry/instance.ts";
 import type { LocalInstance, Publisher } from "../../../discovery/registry/local-instance.ts";
-import { Wait } from "../../../kv/wait.ts";
 import { type ApiResponse, type ConsulApi, isTransient } from "../api.ts";
 import { checkIdsOf, checkLimits, definitionOf, healthPath, serviceIdOf } from "./definition.ts";
 import { type CatalogService, type HealthEntry, instancesOf, ownerOf } from "./instances.ts";

@@ -1,8 +1,8 @@
 /** Reads and watches Consul's services and keys. Every read is retried during an outage. */
 import type { WatchCall } from "../../../connection/store.ts";
+import { hasCode } from "../../../context/operation-context.ts";
 import type { ServicesView, ServiceView } from "../../../discovery/registry/discovery.ts";
 import type { Instance } from "../../../discovery/registry/instance.ts";
-import { hasCode } from "../../../kv/wait.ts";
 import { type ApiResponse, type ConsulApi, isTransient } from "../api.ts";
 import { fitsInPath, healthPath, pathOf } from "./definition.ts";
 import { type HealthEntry, instancesOf } from "./instances.ts";

@@ -1,6 +1,6 @@
 /** Converts the response of `health/service/NAME` to instances, whichever client registered them. */
 import type { Instance } from "../../../discovery/registry/instance.ts";
-import { byId } from "../../../discovery/registry/roster.ts";
+import { byId } from "../../../discovery/registry/instance-snapshot.ts";
 import { MAX_WEIGHT } from "../../../placement/placement.ts";
 import { checkIdsOf, META, META_PREFIX } from "./definition.ts";
 

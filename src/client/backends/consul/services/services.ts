@@ -4,6 +4,7 @@ import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../../shared/node/random.ts";
 import type { CallOptions, WatchCall } from "../../../connection/store.ts";
+import { Wait, type WaitOptions } from "../../../context/operation-context.ts";
 import type { Caller, CallerOptions } from "../../../discovery/registry/caller.ts";
 import {
   callerOf,
@@ -19,7 +20,6 @@ import type { Instance, InstanceFilter } from "../../../discovery/registry/insta
 import type { LocalInstance } from "../../../discovery/registry/local-instance.ts";
 import { FILTER } from "../../../discovery/registry/option-rules.ts";
 import { REGISTER, type RegisterOptions, Registration } from "../../../discovery/registry/registration.ts";
-import { Wait, type WaitOptions } from "../../../kv/wait.ts";
 import type { ConsulApi } from "../api.ts";
 import { AgentPublisher } from "./agent-publisher.ts";
 import { Catalog } from "./catalog.ts";

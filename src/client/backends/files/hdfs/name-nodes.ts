@@ -1,8 +1,8 @@
 /** Sends WebHDFS requests to the active NameNode, and finds the new one after a failover. */
 import type { QuorateError } from "../../../../errors.ts";
 import { HttpClient, HttpFailure } from "../../../../shared/node/http-client.ts";
+import type { Wait } from "../../../context/operation-context.ts";
 import { unavailable } from "../../../drivers/errors.ts";
-import type { Wait } from "../../../kv/wait.ts";
 import { connectionFailed, protocolRemedy } from "../remote.ts";
 import { bodyOf, errorOf, type WebHdfsBody } from "./responses.ts";
 import type { HdfsSettings } from "./settings.ts";

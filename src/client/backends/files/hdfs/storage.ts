@@ -1,10 +1,10 @@
 /** HDFS through WebHDFS. The object `<folder>/<object>` is the file `<root>/<folder>/<shard>/<object>`. */
 import { createHash, randomUUID } from "node:crypto";
 import type { Readable } from "node:stream";
-import { borrowingStorages } from "../../../files/borrowing.ts";
+import { hasCode, type Wait } from "../../../context/operation-context.ts";
+import { borrowingStorages } from "../../../files/buffer-reuse.ts";
 import { checkFolder, checkObjectName, isObjectName } from "../../../files/object-names.ts";
 import type { FileStorage, StorageCall, StorageRead, StorageWrite, StoredObject } from "../../../files/storage.ts";
-import { hasCode, type Wait } from "../../../kv/wait.ts";
 import { download, storageError, waitOf } from "../remote.ts";
 import { NameNodes, type Query } from "./name-nodes.ts";
 import type { FileStatus } from "./responses.ts";

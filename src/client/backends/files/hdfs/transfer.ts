@@ -7,7 +7,7 @@ import { Agent, type ClientRequest, type IncomingMessage, request } from "node:h
 import { Agent as SecureAgent } from "node:https";
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
-import type { Wait } from "../../../kv/wait.ts";
+import type { Wait } from "../../../context/operation-context.ts";
 import { connectionFailed, fromServer } from "../remote.ts";
 import { errorOf } from "./responses.ts";
 import type { HdfsSettings } from "./settings.ts";

@@ -1,9 +1,9 @@
 /** Sends commands to one bucket through the AWS SDK, which signs and retries them. Adds timeouts and error codes. */
 import type { QuorateError } from "../../../../errors.ts";
-import { loadPeer } from "../../../../shared/node/peer.ts";
+import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
+import { hasCode, type Wait } from "../../../context/operation-context.ts";
 import { DEFAULT_CONNECT_TIMEOUT_MS } from "../../../drivers/connect.ts";
 import { authFailed, permissionDenied, unavailable } from "../../../drivers/errors.ts";
-import { hasCode, type Wait } from "../../../kv/wait.ts";
 import {
   agentOptions,
   connectionFailed,

@@ -5,10 +5,10 @@
 import { createHash } from "node:crypto";
 import type { Readable } from "node:stream";
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
-import { borrowingStorages } from "../../../files/borrowing.ts";
+import { hasCode, type Wait } from "../../../context/operation-context.ts";
+import { borrowingStorages } from "../../../files/buffer-reuse.ts";
 import { checkFolder, checkObjectName, isObjectName } from "../../../files/object-names.ts";
 import type { FileStorage, StorageCall, StorageRead, StorageWrite, StoredObject } from "../../../files/storage.ts";
-import { hasCode, type Wait } from "../../../kv/wait.ts";
 import { download, waitOf } from "../remote.ts";
 import { Bucket } from "./bucket.ts";
 import { checkS3Options, type S3Options } from "./options.ts";

@@ -1,6 +1,6 @@
 /** Uploads a stream of any length through a few reused buffers. The SDK can retry a buffer, but not a stream. */
 import { nodeClock } from "../../../../shared/node/clock.ts";
-import { Wait } from "../../../kv/wait.ts";
+import { Wait } from "../../../context/operation-context.ts";
 import { waitOf } from "../remote.ts";
 import type { Bucket } from "./bucket.ts";
 import type { Part, UploadId } from "./sdk.ts";

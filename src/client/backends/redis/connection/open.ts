@@ -1,6 +1,6 @@
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import type { Wait } from "../../../context/operation-context.ts";
 import { connectWithin } from "../../../drivers/connect.ts";
-import type { Wait } from "../../../kv/wait.ts";
 import type { RedisConnection } from "./connection.ts";
 import { isNotReady } from "./errors.ts";
 import type { RedisOptions, RedisTarget } from "./options.ts";

@@ -1,7 +1,7 @@
 /** The two ways to reach Redis: a URL, or the settings of the application's client. */
 import { isIP } from "node:net";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
-import { loadPeer } from "../../../../shared/node/peer.ts";
+import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import { grpcSettings } from "../../../connection/grpc/options.ts";
 import { type Encryption, encryptionOf } from "../../../connection/grpc/tls.ts";
 import { discoverCluster } from "./cluster.ts";

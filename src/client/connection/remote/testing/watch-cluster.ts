@@ -12,7 +12,7 @@ import type { WatchEvent, WatchResponse } from "../../../../shared/wire/kv.ts";
 import * as methods from "../../../../shared/wire/methods.ts";
 import type { WatchBatch } from "../../store.ts";
 import type { ScriptedMember, ScriptedStream } from "./scripted-member.ts";
-import { header } from "./store-world.ts";
+import { header } from "./store-fixture.ts";
 
 interface Creation {
   readonly watchId: bigint;

@@ -11,8 +11,8 @@
 
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
-import { loadPeer } from "../../../../shared/node/peer.ts";
-import { type Limit, Limits } from "../../../connection/remote/limit.ts";
+import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
+import { type Limit, Limits } from "../../../connection/remote/call-deadline.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { SQL_METHODS } from "../../handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";

@@ -1,5 +1,5 @@
 import { QuorateError } from "../../../../errors.ts";
-import type { Limit } from "../../../connection/remote/limit.ts";
+import type { Limit } from "../../../connection/remote/call-deadline.ts";
 import { permissionDenied, unauthenticated, unavailable } from "../errors.ts";
 import {
   type DriverResult,

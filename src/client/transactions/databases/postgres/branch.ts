@@ -9,8 +9,8 @@
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
-import { OneAtATime } from "../../../../shared/node/one-at-a-time.ts";
-import type { Limit } from "../../../connection/remote/limit.ts";
+import { OneAtATime } from "../../../../shared/node/serial-queue.ts";
+import type { Limit } from "../../../connection/remote/call-deadline.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
 import { awaitCleanup } from "../cleanup.ts";

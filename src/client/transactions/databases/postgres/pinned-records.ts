@@ -5,8 +5,8 @@
  * The coordinator creates the record while it prepares the branch, so that write waits until the branch is prepared.
  */
 
-import { OneAtATime } from "../../../../shared/node/one-at-a-time.ts";
-import type { Limit } from "../../../connection/remote/limit.ts";
+import { OneAtATime } from "../../../../shared/node/serial-queue.ts";
+import type { Limit } from "../../../connection/remote/call-deadline.ts";
 import type { TransactionName } from "../../participant.ts";
 import { understood } from "../errors.ts";
 import type { HeldSessions } from "../held-sessions.ts";

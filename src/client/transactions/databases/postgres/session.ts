@@ -1,4 +1,4 @@
-import type { Limit } from "../../../connection/remote/limit.ts";
+import type { Limit } from "../../../connection/remote/call-deadline.ts";
 import { unauthenticated, unavailable } from "../errors.ts";
 import { isStranger, type PostgresClient, type PostgresPool, type PostgresResult, sqlState } from "./driver.ts";
 import { afterRollback, canBatch, isDirect, poolerRefusal } from "./pooler.ts";

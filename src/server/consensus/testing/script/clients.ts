@@ -2,8 +2,8 @@
 import type { MemberId } from "../../../../environment.ts";
 import type { Entry, Position, Refusal } from "../../engine.ts";
 import { EntryKind } from "../../engine.ts";
+import { decodeValue } from "./format.ts";
 import { ScriptError } from "./scenario-file.ts";
-import { decodeValue } from "./wording.ts";
 
 /** A proposal, a read, a change of members, or a transfer. */
 export interface Call {

@@ -2,11 +2,11 @@
 import type { MemberId } from "../../../../environment.ts";
 import type { MembershipChange } from "../../membership.ts";
 import type { SimDisk } from "../sim-disk.ts";
-import type { Bench } from "./bench.ts";
+import { encodeValue } from "./format.ts";
 import type { Filter } from "./network.ts";
 import { type Command, Commands, type Slots } from "./patterns.ts";
 import { ScriptError } from "./scenario-file.ts";
-import { encodeValue } from "./wording.ts";
+import type { Bench } from "./scripted-cluster.ts";
 
 const filter = (slots: Slots): Filter => ({
   type: slots.has("name") ? slots.text("name") : null,

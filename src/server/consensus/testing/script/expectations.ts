@@ -1,9 +1,9 @@
 /** What a script can say must hold, beside what is recorded. */
 import type { MemberId } from "../../../../environment.ts";
 import { describeMembership } from "../../membership.ts";
-import type { Bench } from "./bench.ts";
+import { place, wordEntry } from "./format.ts";
 import { type Command, Commands, type Slots } from "./patterns.ts";
-import { place, wordEntry } from "./wording.ts";
+import type { Bench } from "./scripted-cluster.ts";
 
 /** A statement of a scenario does not hold. */
 export class ExpectationFailed extends Error {

@@ -1,12 +1,13 @@
 /** Plays a scenario: carries its steps out one after the other and records what the engines do. */
-import { Bench } from "./bench.ts";
+
 import { commands } from "./commands.ts";
-import { describeDifference } from "./difference.ts";
+import { describeDifference } from "./diff.ts";
 import { expectations } from "./expectations.ts";
-import { raftWording } from "./raft-wording.ts";
+import type { Wording } from "./format.ts";
+import { raftWording } from "./raft-format.ts";
 import { formatScenario, type Scenario, ScriptError, type Step } from "./scenario-file.ts";
+import { Bench } from "./scripted-cluster.ts";
 import { parseSetup } from "./setup.ts";
-import type { Wording } from "./wording.ts";
 
 /** The protocols that scenarios can be written for. */
 const wordings: ReadonlyMap<string, Wording> = new Map([["raft", raftWording]]);

@@ -1,9 +1,9 @@
 /** The first step of a scenario: who takes part, and with which options. */
 import type { MemberId } from "../../../../environment.ts";
 import type { EngineOptions } from "../../engine.ts";
-import type { BenchSetup } from "./bench.ts";
 import { type Command, Commands } from "./patterns.ts";
 import { ScriptError } from "./scenario-file.ts";
+import type { BenchSetup } from "./scripted-cluster.ts";
 
 /** What the parts of a `cluster` line add up to. */
 interface Draft {

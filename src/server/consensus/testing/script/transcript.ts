@@ -1,7 +1,7 @@
 /** What the engines of a bench do, in lines: what a scenario records. */
 import type { Effects, Status } from "../../engine.ts";
 import type { Clients } from "./clients.ts";
-import { place, type Wording, wordEntries, wordEntry } from "./wording.ts";
+import { place, type Wording, wordEntries, wordEntry } from "./format.ts";
 
 /** news: without what goes back and forth all the time; nothing: only how the members stand in the end. */
 export type Detail = "everything" | "news" | "nothing";

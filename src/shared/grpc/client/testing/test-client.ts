@@ -1,12 +1,12 @@
 /** A client on a clock that a test moves, with a server that the test plays, and calls that note what they are told. */
 import assert from "node:assert/strict";
+import { Turn } from "../../http2/flush-scheduler.ts";
 import { Slab } from "../../http2/slab.ts";
-import { Turn } from "../../http2/turn.ts";
 import { ManualClock } from "../../testing/manual-clock.ts";
-import { bytesOf, text } from "../../testing/test-door.ts";
+import { bytesOf, text } from "../../testing/test-server.ts";
 import type { CallEvents, CallFault, ClientCall } from "../client-call.ts";
 import { GrpcClient, type GrpcClientOptions } from "../grpc-client.ts";
-import { HandServer } from "./hand-server.ts";
+import { HandServer } from "./raw-server.ts";
 
 const TIMEOUT_MS = 5_000;
 

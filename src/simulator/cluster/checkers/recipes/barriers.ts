@@ -3,11 +3,11 @@
  * only if as many as it takes were in at the same time since it came.
  */
 import type { Truth, Violation } from "../../history.ts";
+import { PARTIES } from "../../recipes/counter-operations.ts";
 import type { PassedWait, RecipeChecker, RecipeHistory } from "../../recipes/history.ts";
-import { type KeyLife, livesUnder } from "../../recipes/key-lives.ts";
-import { PARTIES } from "../../recipes/other-uses.ts";
-import { violation } from "../narration.ts";
-import { grouped, holdingText } from "./narration.ts";
+import { type KeyLife, livesUnder } from "../../recipes/key-lifetimes.ts";
+import { violation } from "../describe.ts";
+import { grouped, holdingText } from "./describe.ts";
 
 const NAME = "barriers";
 

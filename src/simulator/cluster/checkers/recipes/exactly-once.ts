@@ -5,16 +5,16 @@
  * a register that only grows).
  */
 import type { Truth, Violation } from "../../history.ts";
+import { BASE } from "../../recipes/counter-operations.ts";
 import type { Change, RecipeChecker } from "../../recipes/history.ts";
-import { BASE } from "../../recipes/other-uses.ts";
-import { quoted, violation } from "../narration.ts";
-import { grouped } from "./narration.ts";
+import { quoted, violation } from "../describe.ts";
+import { grouped } from "./describe.ts";
 
 const NAME = "exactly once";
 
 export const exactlyOnce: RecipeChecker = {
   name: NAME,
-  source: "client/coordination/register.ts, settled-writes.ts; Jepsen, jetcd 0.8.2; Herlihy and Wing 1990",
+  source: "client/coordination/exactly-once-key.ts, exactly-once-writer.ts; Jepsen, jetcd 0.8.2; Herlihy and Wing 1990",
   check({ changes }, truth) {
     for (const [key, ofKey] of grouped(changes, (change) => change.key)) {
       const found = checkSum(key, ofKey, truth) ?? checkOrder(key, ofKey);

@@ -5,8 +5,8 @@
  */
 import type { Violation } from "../../history.ts";
 import type { Holding, RecipeChecker } from "../../recipes/history.ts";
-import { violation } from "../narration.ts";
-import { grouped, holdingTable, holdingText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { grouped, holdingTable, holdingText } from "./describe.ts";
 
 const NAME = "mutual exclusion";
 

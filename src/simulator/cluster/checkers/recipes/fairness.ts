@@ -5,9 +5,9 @@
  * itself, is not more than there is.
  */
 import type { RecipeChecker } from "../../recipes/history.ts";
-import { type KeyLife, livedAt, livesUnder } from "../../recipes/key-lives.ts";
-import { violation } from "../narration.ts";
-import { holdingTable, holdingText } from "./narration.ts";
+import { type KeyLife, livedAt, livesUnder } from "../../recipes/key-lifetimes.ts";
+import { violation } from "../describe.ts";
+import { holdingTable, holdingText } from "./describe.ts";
 
 const NAME = "nobody overtakes";
 /** What the value of a key in a semaphore's line begins with. */
@@ -15,7 +15,7 @@ const PERMITS = /^[0-9]+/;
 
 export const fairness: RecipeChecker = {
   name: NAME,
-  source: "client/coordination/line.ts; etcd's concurrency.Mutex; etcd 16221",
+  source: "client/coordination/wait-queue.ts; etcd's concurrency.Mutex; etcd 16221",
   check({ holdings }, truth) {
     const lines = new Map<string, KeyLife[]>();
     for (const holding of holdings) {

@@ -4,8 +4,8 @@
  * wrote at once, is taken.
  */
 import type { FencedWrite, RecipeChecker } from "../../recipes/history.ts";
-import { violation } from "../narration.ts";
-import { grouped, holdingTable, holdingText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { grouped, holdingTable, holdingText } from "./describe.ts";
 
 const NAME = "fenced writes";
 

@@ -1,9 +1,9 @@
 /** A write that is guarded by a lock is made only while the lock's key is there as it was acquired. */
 import type { RecipeChecker } from "../../recipes/history.ts";
-import { GUARDED_PREFIX } from "../../recipes/holding-uses.ts";
-import { livesUnder } from "../../recipes/key-lives.ts";
-import { violation } from "../narration.ts";
-import { grouped } from "./narration.ts";
+import { livesUnder } from "../../recipes/key-lifetimes.ts";
+import { GUARDED_PREFIX } from "../../recipes/lock-operations.ts";
+import { violation } from "../describe.ts";
+import { grouped } from "./describe.ts";
 
 const NAME = "guarded writes";
 

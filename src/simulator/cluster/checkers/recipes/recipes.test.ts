@@ -2,17 +2,17 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import type { RecipeChecker } from "../../recipes/history.ts";
+import { toldInTime } from "./abort-before-handover.ts";
 import { barriers } from "./barriers.ts";
 import { exactlyOnce } from "./exactly-once.ts";
 import { exclusion } from "./exclusion.ts";
 import { fairness } from "./fairness.ts";
 import { fencedWrites } from "./fenced-writes.ts";
-import { fences } from "./fences.ts";
+import { fences } from "./fencing-tokens.ts";
 import { guardedWrites } from "./guarded-writes.ts";
-import { highestLeads } from "./highest-leads.ts";
+import { highestLeads } from "./highest-rank-leads.ts";
 import { recipeCheckers } from "./index.ts";
-import { RecipeStory } from "./testing/recipe-story.ts";
-import { toldInTime } from "./told-in-time.ts";
+import { RecipeStory } from "./testing/history-builder.ts";
 import { uniqueIds } from "./unique-ids.ts";
 
 const [A, B] = ["lock/m0//a.1", "lock/m0//b.1"] as const;

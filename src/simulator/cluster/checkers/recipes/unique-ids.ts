@@ -1,7 +1,7 @@
 /** Ids are given once, and those of one program grow. */
 import type { RecipeChecker } from "../../recipes/history.ts";
-import { violation } from "../narration.ts";
-import { grouped } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { grouped } from "./describe.ts";
 
 const NAME = "ids are given once";
 

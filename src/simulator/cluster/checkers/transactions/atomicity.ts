@@ -3,9 +3,9 @@
  * says so itself, when everything has come to rest: the stores by their history, the vaults by what is on their disks.
  */
 import type { TransactionChecker, Transfer } from "../../transactions/history.ts";
-import { violation } from "../narration.ts";
-import { booksOf } from "./books.ts";
-import { transferText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { booksOf } from "./commits.ts";
+import { transferText } from "./describe.ts";
 
 const NAME = "all places commit, or none";
 

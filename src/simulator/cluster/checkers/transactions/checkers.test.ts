@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Truth } from "../../history.ts";
 import type { Transfer } from "../../transactions/history.ts";
-import type { Balance, VaultEntry } from "../../transactions/vault-book.ts";
+import type { Balance, VaultEntry } from "../../transactions/sim-database-state.ts";
 import { transactionCheckers } from "./index.ts";
 
 /** `a 5` of vault0: what is read names its writer, what is written has a number. */

@@ -1,7 +1,7 @@
 /** Transfers move, and make nothing: the balances of all places together are what they were in the beginning. */
 import type { TransactionChecker } from "../../transactions/history.ts";
-import { violation } from "../narration.ts";
-import { booksOf } from "./books.ts";
+import { violation } from "../describe.ts";
+import { booksOf } from "./commits.ts";
 
 const NAME = "the sum of all accounts stays";
 

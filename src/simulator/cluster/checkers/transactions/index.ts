@@ -2,10 +2,10 @@
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { atomicity } from "./atomicity.ts";
 import { constantSum } from "./constant-sum.ts";
+import { toldOutcomes } from "./reported-outcomes.ts";
+import { wholeSagas } from "./saga-atomicity.ts";
 import { sagaOrder } from "./saga-order.ts";
 import { serializability } from "./serializability.ts";
-import { toldOutcomes } from "./told-outcomes.ts";
-import { wholeSagas } from "./whole-sagas.ts";
 
 export const transactionCheckers: readonly TransactionChecker[] = [
   atomicity,

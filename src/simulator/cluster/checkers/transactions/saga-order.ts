@@ -4,7 +4,7 @@
  */
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { STAGES } from "../../transactions/saga-history.ts";
-import { violation } from "../narration.ts";
+import { violation } from "../describe.ts";
 import { type SagaEffect, sagasIn } from "./saga-effects.ts";
 
 const NAME = "steps and compensations in their order";

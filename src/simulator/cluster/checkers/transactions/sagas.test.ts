@@ -8,8 +8,8 @@ import {
 } from "../../../../client/transactions/saga/record.ts";
 import type { TrueChange, Truth } from "../../history.ts";
 import { SAGA_TYPE, type SagaCall, SERVED, type StartedSaga } from "../../transactions/saga-history.ts";
+import { wholeSagas } from "./saga-atomicity.ts";
 import { sagaOrder } from "./saga-order.ts";
-import { wholeSagas } from "./whole-sagas.ts";
 
 /** A history of puts, one a revision. */
 function historyOf(puts: readonly (readonly [key: string, value: string])[]): Truth {

@@ -4,9 +4,9 @@
  * promised locked as stores do, so that this holds over all places.
  */
 import type { TransactionChecker, Transfer } from "../../transactions/history.ts";
-import { violation } from "../narration.ts";
-import { type Book, booksOf } from "./books.ts";
-import { transferText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { type Book, booksOf } from "./commits.ts";
+import { transferText } from "./describe.ts";
 
 const NAME = "transactions are serializable";
 

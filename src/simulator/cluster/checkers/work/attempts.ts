@@ -5,11 +5,11 @@
  */
 
 import { tokenOf } from "../../../../client/work/queue/layout.ts";
-import { livesUnder } from "../../recipes/key-lives.ts";
+import { livesUnder } from "../../recipes/key-lifetimes.ts";
 import type { WorkChecker } from "../../work/history.ts";
-import { violation } from "../narration.ts";
-import { grouped } from "../recipes/narration.ts";
-import { givenText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { grouped } from "../recipes/describe.ts";
+import { givenText } from "./describe.ts";
 
 const NAME = "attempts are counted";
 const DEAD = /^queue\/[^/]+\/\/x\//;

@@ -4,9 +4,9 @@
  */
 import type { Truth, Violation } from "../../history.ts";
 import { GUARDED_PREFIX, type TaskRun, type WorkChecker, type WorkHistory } from "../../work/history.ts";
-import { violation } from "../narration.ts";
-import { Claims, type Put, putsUnder } from "./marks.ts";
-import { runText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { runText } from "./describe.ts";
+import { Claims, type Put, putsUnder } from "./library-writes.ts";
 import { type TaskStory, taskStories } from "./task-records.ts";
 
 const NAME = "checkpoints never go back";

@@ -3,9 +3,9 @@
  * it was the first, all are told the same name, and consumers are given one message of it.
  */
 import type { WorkChecker } from "../../work/history.ts";
-import { violation } from "../narration.ts";
-import { grouped } from "../recipes/narration.ts";
-import { givenText, sendText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { grouped } from "../recipes/describe.ts";
+import { givenText, sendText } from "./describe.ts";
 
 const NAME = "one message of an id";
 

@@ -12,9 +12,9 @@ import {
   type WorkChecker,
   type WorkHistory,
 } from "../../work/history.ts";
-import { violation } from "../narration.ts";
-import { Claims, type Put, putsUnder } from "./marks.ts";
-import { givenText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { givenText } from "./describe.ts";
+import { Claims, type Put, putsUnder } from "./library-writes.ts";
 
 const NAME = "only holders acknowledge";
 

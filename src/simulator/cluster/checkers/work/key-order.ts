@@ -6,11 +6,11 @@
 
 import { tokenOf } from "../../../../client/work/queue/layout.ts";
 import type { Truth } from "../../history.ts";
-import { type KeyLife, livesUnder } from "../../recipes/key-lives.ts";
+import { type KeyLife, livesUnder } from "../../recipes/key-lifetimes.ts";
 import type { Given, Send, WorkChecker } from "../../work/history.ts";
-import { violation } from "../narration.ts";
-import { grouped } from "../recipes/narration.ts";
-import { givenText, sendText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { grouped } from "../recipes/describe.ts";
+import { givenText, sendText } from "./describe.ts";
 
 const NAME = "order of a key";
 

@@ -7,8 +7,8 @@
 import { tokenOf } from "../../../../client/work/queue/layout.ts";
 import type { Truth, Violation } from "../../history.ts";
 import { DONE_PREFIX, type WorkChecker, type WorkHistory } from "../../work/history.ts";
-import { violation } from "../narration.ts";
-import { givenText, sendText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { givenText, sendText } from "./describe.ts";
 
 const NAME = "no message is lost";
 const PLACE = /^queue\/([^/]+)\/\/[mkdx]\//;

@@ -3,14 +3,14 @@
  * is gone: the same as of locks.
  */
 import type { WorkChecker } from "../../work/history.ts";
+import { toldTooLate } from "../recipes/abort-before-handover.ts";
 import { overlap } from "../recipes/exclusion.ts";
-import { toldTooLate } from "../recipes/told-in-time.ts";
 
 const NAME = "one consumer at a time";
 
 export const oneHolder: WorkChecker = {
   name: NAME,
-  source: "client/work/queue/delivery.ts, line-run.ts",
+  source: "client/work/queue/delivery.ts, message-group.ts",
   check({ holdings }, truth) {
     // The claim of a line outlives what is given out of it.
     const claims = holdings.filter(({ resource }) => resource.startsWith("message "));

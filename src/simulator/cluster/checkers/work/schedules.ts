@@ -3,8 +3,8 @@
  * late it was, and there is one task of each. That it has ended once is said of all tasks.
  */
 import type { WorkChecker } from "../../work/history.ts";
-import { EVERY, TICK } from "../../work/schedule-uses.ts";
-import { violation } from "../narration.ts";
+import { EVERY, TICK } from "../../work/schedule-operations.ts";
+import { violation } from "../describe.ts";
 import { taskStories } from "./task-records.ts";
 
 const NAME = "each time fires once";

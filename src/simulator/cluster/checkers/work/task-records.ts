@@ -1,6 +1,6 @@
 /** What the one history says of tasks: their records from the submit to the end. */
 import type { Truth } from "../../history.ts";
-import { type Put, putsUnder } from "./marks.ts";
+import { type Put, putsUnder } from "./library-writes.ts";
 
 /** A task's record, each time that it was put. */
 export interface TaskStory {

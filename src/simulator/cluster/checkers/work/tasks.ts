@@ -5,9 +5,9 @@
  */
 import type { Truth, Violation } from "../../history.ts";
 import { EFFECT_PREFIX, type WorkChecker, type WorkHistory } from "../../work/history.ts";
-import { violation } from "../narration.ts";
-import { putsUnder } from "./marks.ts";
-import { runText } from "./narration.ts";
+import { violation } from "../describe.ts";
+import { runText } from "./describe.ts";
+import { putsUnder } from "./library-writes.ts";
 import { type RecordPut, type TaskStory, taskStories } from "./task-records.ts";
 
 const NAME = "tasks end once";

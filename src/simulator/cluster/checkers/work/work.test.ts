@@ -12,7 +12,7 @@ import { messages } from "./messages.ts";
 import { oneHolder } from "./one-holder.ts";
 import { schedules } from "./schedules.ts";
 import { tasks } from "./tasks.ts";
-import { WorkStory } from "./testing/work-story.ts";
+import { WorkStory } from "./testing/history-builder.ts";
 
 function says(checker: WorkChecker, story: WorkStory): string {
   return checker.check(story.history, story.truth)?.message ?? "nothing";

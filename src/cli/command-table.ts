@@ -1,0 +1,144 @@
+/**
+ * The verbs of the command, in the order of its help. A verb's file is loaded when the verb is called: what the others need
+ * would take most of the time of a `get`.
+ */
+import type { Command } from "commander";
+import type { Terminal } from "./terminal.ts";
+
+export interface Verb {
+  readonly name: string;
+  readonly summary: string;
+  /** The heading it stands under in the help. */
+  readonly group: string;
+  readonly load: () => Promise<(program: Command, terminal: Terminal) => void>;
+}
+
+type Row = readonly [name: string, summary: string, load: Verb["load"]];
+
+const groups: Readonly<Record<string, readonly Row[]>> = {
+  "Server:": [
+    ["serve", "run a cluster member", async () => (await import("./serve/command.ts")).addServe],
+    ["dev", "run a local development cluster", async () => (await import("./dev/command.ts")).addDev],
+    [
+      "simulate",
+      "run deterministic simulations with fault injection",
+      async () => (await import("./simulate/command.ts")).addSimulate,
+    ],
+  ],
+  "Keys:": [
+    ["get", "read a key or a range of keys", async () => (await import("./commands/kv.ts")).addGet],
+    ["put", "write a key", async () => (await import("./commands/kv.ts")).addPut],
+    ["del", "delete a key or a range of keys", async () => (await import("./commands/kv.ts")).addDel],
+    ["txn", "run a key-value transaction, or manage distributed transactions", addTxnVerbs],
+    ["watch", "watch a key or a range of keys for changes", async () => (await import("./commands/watch.ts")).addWatch],
+    ["lease", "manage leases, which give keys a TTL", async () => (await import("./commands/lease.ts")).addLease],
+    [
+      "compaction",
+      "discard key history before a revision",
+      async () => (await import("./commands/kv.ts")).addCompaction,
+    ],
+  ],
+  "Coordination:": [
+    [
+      "lock",
+      "run a command while holding a distributed lock",
+      async () => (await import("./commands/lock.ts")).addLock,
+    ],
+    [
+      "semaphore",
+      "run a command while holding semaphore permits",
+      async () => (await import("./commands/semaphore.ts")).addSemaphore,
+    ],
+    [
+      "elect",
+      "join a leader election, and run a command while leader",
+      async () => (await import("./commands/elect.ts")).addElect,
+    ],
+    ["counter", "read and update distributed counters", async () => (await import("./commands/counter.ts")).addCounter],
+  ],
+  "Queues and tasks:": [
+    ["queue", "send and receive durable messages", async () => (await import("./commands/queue.ts")).addQueue],
+    ["task", "submit, inspect and cancel background tasks", async () => (await import("./commands/task.ts")).addTask],
+    [
+      "schedule",
+      "manage cron and interval schedules for tasks",
+      async () => (await import("./commands/schedule.ts")).addSchedule,
+    ],
+    ["worker", "process tasks with handlers from a file", async () => (await import("./commands/worker.ts")).addWorker],
+  ],
+  "Files:": [
+    [
+      "files",
+      "store large files on disk, GlusterFS, HDFS or S3",
+      async () => (await import("./files/command.ts")).addFiles,
+    ],
+  ],
+  "Service discovery:": [
+    [
+      "services",
+      "register, list and drain service instances",
+      async () => (await import("./commands/services.ts")).addServices,
+    ],
+    [
+      "template",
+      "render config files from keys and services",
+      async () => (await import("./commands/template.ts")).addTemplate,
+    ],
+  ],
+  "Administration:": [
+    ["ui", "serve the web dashboard", async () => (await import("./ui/command.ts")).addUi],
+    ["member", "manage cluster membership", async () => (await import("./commands/member.ts")).addMember],
+    [
+      "endpoint",
+      "check the status, health and data hash of members",
+      async () => (await import("./commands/endpoint.ts")).addEndpoint,
+    ],
+    [
+      "backup",
+      "save keys, leases, users and roles to a file",
+      async () => (await import("./commands/backup.ts")).addBackup,
+    ],
+    ["restore", "restore a backup into a cluster", async () => (await import("./commands/backup.ts")).addRestore],
+    [
+      "certs",
+      "create a CA and TLS certificates for members and users",
+      async () => (await import("./certs/command.ts")).addCerts,
+    ],
+    [
+      "snapshot",
+      "save, inspect and restore snapshots, like etcdctl and etcdutl",
+      async () => (await import("./commands/snapshot.ts")).addSnapshot,
+    ],
+    [
+      "repair",
+      "rebuild a member from damaged data directories",
+      async () => (await import("./repair/command.ts")).addRepair,
+    ],
+    ["auth", "enable or disable authentication", async () => (await import("./commands/users.ts")).addAuth],
+    ["user", "manage users", async () => (await import("./commands/users.ts")).addUser],
+    ["role", "manage roles and their permissions", async () => (await import("./commands/users.ts")).addRole],
+    ["alarm", "list and disarm alarms", async () => (await import("./commands/alarm.ts")).addAlarm],
+    [
+      "move-leader",
+      "transfer leadership to another member",
+      async () => (await import("./commands/move-leader.ts")).addMoveLeader,
+    ],
+    ["version", "print the CLI and server versions", async () => (await import("./commands/version.ts")).addVersion],
+  ],
+};
+
+/** `txn` itself is the text form of etcdctl; beneath it stand the transactions over several participants. */
+async function addTxnVerbs(): Promise<(program: Command, terminal: Terminal) => void> {
+  const [{ addTxn }, { addTransactions }] = await Promise.all([
+    import("./commands/kv.ts"),
+    import("./commands/transactions.ts"),
+  ]);
+  return (program, terminal) => {
+    addTxn(program, terminal);
+    addTransactions(program, terminal);
+  };
+}
+
+export const verbs: readonly Verb[] = Object.entries(groups).flatMap(([group, rows]) =>
+  rows.map(([name, summary, load]) => ({ name, summary, group, load })),
+);

@@ -1,0 +1,141 @@
+/** The `backup` and `restore` subcommands. */
+import { createReadStream } from "node:fs";
+import { stat } from "node:fs/promises";
+import type { Command } from "commander";
+import type { Store } from "../../client/connection/store.ts";
+import { MAX_BUMPED_REVISION } from "../../server/state-machine/mvcc.ts";
+import { readLines } from "../../shared/node/text-reader.ts";
+import type { Admin } from "../backup/admin.ts";
+import { counted, readBackup, savesUsers, verifyBackup } from "../backup/format.ts";
+import { incompleteWarning, type Shortfall, saveUnlessIncomplete } from "../backup/incomplete.ts";
+import { readOffline } from "../backup/offline.ts";
+import type { RestoreFlags } from "../backup/restore-cluster.ts";
+import type { Source } from "../backup/save.ts";
+import { addClientOptions, type Surroundings, surroundingsOf, withClient, withQuorate } from "../client-options.ts";
+import { oneLine, usageError } from "../failure.ts";
+import { table } from "../format/table.ts";
+import { wholeNumber } from "../parse-arguments.ts";
+import type { Terminal } from "../terminal.ts";
+import { example } from "./help.ts";
+
+/** A line has one key and value in base64. */
+const MAX_LINE_BYTES = 64 * 1024 ** 2;
+
+export function addBackup(program: Command, terminal: Terminal): void {
+  const command = program
+    .command("backup")
+    .argument("<file>", "output file, replaced atomically when the backup is complete")
+    .option("--data-dir <path>", "back up a shared data directory, or that of a stopped member (after quorum loss)");
+  example(
+    command,
+    "Save all keys at one revision, with their leases, and all users and roles. The cluster stays online. Key history is not saved.",
+    [
+      "quorate backup /var/backups/quorate.jsonl",
+      "quorate backup --data-dir /var/lib/quorate /var/backups/last-member.jsonl",
+    ],
+  );
+  addClientOptions(command).action(async (file: string) => {
+    const surroundings = surroundingsOf(terminal, command);
+    const { clusterSource, keyspaceSource, save } = await import("../backup/save.ts");
+    const { readClusterState, UNREADABLE_USERS } = await import("../backup/users.ts");
+    const saveFrom = async (source: Source, shortfall: Shortfall | null): Promise<void> => {
+      const saved = await saveUnlessIncomplete(file, shortfall, (to) => save(to, source, shortfall !== null));
+      report(
+        surroundings,
+        saved,
+        `saved ${counted(saved.keys)} at revision ${saved.revision}, including ${saved.leased} on leases`,
+      );
+    };
+    const offline = await readOffline(terminal, command);
+    if (offline !== null) return await saveFrom(keyspaceSource(offline.keyspace), offline.shortfall);
+    await withCluster(terminal, command, async (cluster) => {
+      const state = await readClusterState(cluster);
+      const losesUsers = state === UNREADABLE_USERS && (await hasUsers(file));
+      const shortfall = {
+        problem: `${file} has users and roles, which this user cannot read`,
+        remedy: "Run the backup as a user with the root role, or choose another file",
+      };
+      await saveFrom(await clusterSource(cluster.store, state), losesUsers ? shortfall : null);
+    });
+  });
+}
+
+export function addRestore(program: Command, terminal: Terminal): void {
+  const command = program
+    .command("restore")
+    .argument("<file>", "file written by quorate backup")
+    .option("--merge", "restore into a cluster that has keys; saved keys without a lease overwrite existing ones")
+    .option(
+      "--revision <number>",
+      "raise the revision to this number; 0 leaves it unchanged (default: derived from the clock)",
+      wholeNumber(0, MAX_BUMPED_REVISION),
+    )
+    .option("--users", "restore users, roles and authentication (default, except with --merge)")
+    .option("--no-users", "restore only keys and leases");
+  example(
+    command,
+    "Restore a backup into an empty cluster. The revision is raised first, so that new fencing tokens exceed all earlier ones.",
+    ["quorate restore /var/backups/quorate.jsonl"],
+  );
+  addClientOptions(command).action(async (file: string, flags: RestoreFlags) => {
+    const surroundings = surroundingsOf(terminal, command);
+    const backup = await verifyBackup(linesOf(file), file);
+    const { restoreCluster } = await import("../backup/restore-cluster.ts");
+    await withCluster(terminal, command, async (cluster) => {
+      if (backup.incomplete) cluster.warn(incompleteWarning(file));
+      const restored = await restoreCluster(cluster, backup, readBackup(linesOf(file), file), flags);
+      report(surroundings, restored, `restored ${counted(restored.keys)}`);
+    });
+  });
+}
+
+function withCluster(
+  terminal: Terminal,
+  command: Command,
+  run: (cluster: Admin & { readonly store: Store }) => Promise<void>,
+): Promise<void> {
+  const warn = (message: string): void => terminal.err(`quorate: warning: ${message}\n`);
+  return withClient(terminal, command, ({ client }) =>
+    withQuorate(terminal, command, {}, ({ q }) => run({ client, store: q.store, warn })),
+  );
+}
+
+function report(
+  { print }: Surroundings,
+  counts: { readonly users: number; readonly roles: number },
+  line: string,
+): void {
+  const { users, roles } = counts;
+  print({
+    plain: () =>
+      users + roles === 0 ? `${line}\n` : `${line}; ${counted(users, "user")}, ${counted(roles, "role")}\n`,
+    table: () =>
+      table(
+        Object.keys(counts).map((name) => name.toUpperCase()),
+        [Object.values(counts).map(String)],
+      ),
+    json: () => counts,
+  });
+}
+
+/** Whether replacing `path` would lose a backup's users and roles. */
+async function hasUsers(path: string): Promise<boolean> {
+  try {
+    return await savesUsers(linesOf(path));
+  } catch {
+    // It is missing, or it is not a backup.
+    return false;
+  }
+}
+
+async function* linesOf(path: string): AsyncGenerator<string, void, undefined> {
+  try {
+    if (!(await stat(path)).isFile())
+      throw usageError(`${path} is not a regular file: a backup is read twice, so save it to a file first`);
+    const { isSnapshot } = await import("../backup/snapshot-reader.ts");
+    if (await isSnapshot(path)) throw usageError(`${path} was written by snapshot save: use quorate snapshot restore`);
+    yield* readLines(createReadStream(path), path, { maxBytes: MAX_LINE_BYTES });
+  } catch (error) {
+    throw usageError(oneLine(error));
+  }
+}

@@ -1,0 +1,90 @@
+/** `lock`. */
+import type { Command } from "commander";
+import type { Quorate } from "../../client/api/quorate.ts";
+import type { Acquirable } from "../../client/coordination/interfaces.ts";
+import { rejectOnBackends } from "../backends/settings.ts";
+import { type ClientWith, withFeature } from "../backends/with-feature.ts";
+import { addClientOptions, withQuorate } from "../client-options.ts";
+import { usageError } from "../failure.ts";
+import { type Stander, standingOutput } from "../format/holders.ts";
+import { holdAndRun } from "../run-under-lock/hold-and-run.ts";
+import { addHoldOptions, type HoldOptions } from "../run-under-lock/hold-options.ts";
+import type { Terminal } from "../terminal.ts";
+
+interface LockOptions extends HoldOptions {
+  readonly read?: boolean;
+  readonly write?: boolean;
+  readonly list?: boolean;
+}
+
+export function addLock(program: Command, terminal: Terminal): void {
+  const command = program
+    .command("lock")
+    .argument("<name>", "lock name")
+    .argument("[command...]", "command to run, after --")
+    .option("--read", "acquire a read-write lock in shared mode")
+    .option("--write", "acquire a read-write lock in exclusive mode")
+    .option("--list", "list the holders and waiters, in order (Quorate and etcd only)");
+  addHoldOptions(command, {
+    feature: "lock",
+    description:
+      "Acquire a distributed lock, run a command, and release the lock when it exits. Waiters acquire it in arrival order, except on Consul and Kubernetes, where any waiter may be next. On Quorate and etcd, `etcdctl lock lock/NAME/` takes the same lock. A read-write lock (--read, --write) is independent of the plain lock with the same name.",
+    examples: [
+      "quorate lock backup -- /usr/local/bin/backup --full",
+      "quorate lock backup --timeout 0 -- sh -c 'deploy --fence \"$QUORATE_FENCE\"'",
+      "quorate lock index --read -- ./search",
+      "quorate lock --list backup -w table",
+    ],
+  });
+  addClientOptions(command).action(async (name: string, words: readonly string[], options: LockOptions) => {
+    if (options.read === true && options.write === true) {
+      throw usageError("--read and --write are mutually exclusive: use only one");
+    }
+    rejectOnBackends(command, terminal, ["list"]);
+    if (options.list === true) return await list(terminal, command, name, words, options);
+    const connect = withFeature(isReadWrite(options) ? "readWriteLock" : "lock");
+    await holdAndRun(terminal, command, words, options, {
+      name,
+      connect,
+      acquire: (q, call) => lockOf(q, name, options).acquire(call),
+      tryAcquire: (q, call) => lockOf(q, name, options).tryAcquire(call),
+    });
+  });
+}
+
+function isReadWrite({ read, write }: LockOptions): boolean {
+  return read === true || write === true;
+}
+
+function lockOf(q: ClientWith<"lock" | "readWriteLock">, name: string, options: LockOptions): Acquirable {
+  const { label } = options;
+  if (!isReadWrite(options)) return q.lock(name, { label });
+  const both = q.readWriteLock(name, { label });
+  return options.read === true ? both.read : both.write;
+}
+
+async function list(
+  terminal: Terminal,
+  command: Command,
+  name: string,
+  words: readonly string[],
+  options: LockOptions,
+): Promise<void> {
+  if (words.length > 0) throw usageError("--list cannot be used with a command: remove one of them");
+  await withQuorate(terminal, command, {}, async ({ q, print }) => {
+    print(standingOutput(name, await (isReadWrite(options) ? sides(q, name) : standing(q, name))));
+  });
+}
+
+async function standing(q: Quorate, name: string): Promise<Stander[]> {
+  const { holder, waiting } = await q.lock(name).standing();
+  return [
+    ...(holder === null ? [] : [{ ...holder, holds: true }]),
+    ...waiting.map((contender) => ({ ...contender, holds: false })),
+  ];
+}
+
+async function sides(q: Quorate, name: string): Promise<Stander[]> {
+  const contenders = await q.readWriteLock(name).standing();
+  return contenders.map(({ side, ...contender }) => ({ ...contender, more: { side } }));
+}

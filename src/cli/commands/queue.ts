@@ -1,0 +1,334 @@
+/** `queue list|stats|send|receive|dead|replay|drop|pause|resume`. */
+import { setImmediate as turn } from "node:timers/promises";
+import { type Command, Option } from "commander";
+import { bytes } from "../../client/kv/codec.ts";
+import type { MessageQueue, QueueMessage, SentMessage } from "../../client/work/interfaces.ts";
+import type { Delivery } from "../../client/work/queue/delivery.ts";
+import type { SendOptions, Sent } from "../../client/work/queue/sender.ts";
+import { stayAlive } from "../../shared/node/hold-process.ts";
+import { byteString, byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { warnIgnored } from "../argument-checks.ts";
+import { rejectOnBackends } from "../backends/settings.ts";
+import { backendsHelp } from "../backends/table.ts";
+import { withFeature } from "../backends/with-feature.ts";
+import { addClientOptions, type LibraryContext, withQuorate } from "../client-options.ts";
+import { backendOf } from "../client-settings.ts";
+import { usageError } from "../failure.ts";
+import { base64, type JsonObject } from "../format/json.ts";
+import { printable, table } from "../format/table.ts";
+import { readMessage, readMessageLines } from "../input.ts";
+import { wholeNumber } from "../parse-arguments.ts";
+import { Interrupt } from "../run-under-lock/interrupt.ts";
+import type { Terminal } from "../terminal.ts";
+import { example } from "./help.ts";
+import { addPauseAndResume } from "./queue-pause.ts";
+import { pairsOf } from "./services-arguments.ts";
+import { allOf, longDuration, safe, tabbed } from "./work-arguments.ts";
+
+type ByteQueue = MessageQueue<Uint8Array>;
+type ByteMessage = QueueMessage<Uint8Array> & Partial<Pick<Delivery, "id" | "key">>;
+
+const BUILT_IN_OPTIONS = ["lanes", "orderKey", "priority", "id"];
+
+export function addQueue(program: Command, terminal: Terminal): void {
+  const queue = program.command("queue");
+  example(
+    queue,
+    "Manage durable message queues. Each message is delivered to one consumer at a time until it is acknowledged.",
+    ['quorate queue send mail \'{"to":"ada"}\'', "quorate queue receive mail --follow", "quorate queue stats mail"],
+  );
+  addList(queue, terminal);
+  addStats(queue, terminal);
+  addSend(queue, terminal);
+  addReceive(queue, terminal);
+  addDead(queue, terminal);
+  addReplay(queue, terminal);
+  addDrop(queue, terminal);
+  for (const command of [queue, ...queue.commands]) {
+    if (command.name() !== "list") command.addHelpText("after", backendsHelp("queue"));
+  }
+  addPauseAndResume(queue, terminal, "queue");
+}
+
+function withQueue(
+  terminal: Terminal,
+  command: Command,
+  name: string,
+  run: (queue: ByteQueue, context: LibraryContext<unknown>) => Promise<void>,
+): Promise<void> {
+  const { lanes } = command.opts<{ readonly lanes?: number }>();
+  rejectOnBackends(command, terminal, BUILT_IN_OPTIONS);
+  return withFeature("queue")(terminal, command, {}, async (context) => {
+    await run(context.q.queue(name, { codec: bytes, ...(lanes === undefined ? {} : { lanes }) }), context);
+  });
+}
+
+/** What goes into lanes that the queue's programs do not look into is never received. */
+function lanesOption(): Option {
+  return new Option(
+    "--lanes <number>",
+    "number of partitions; must match the queue's other clients (default: 16)",
+  ).argParser(wholeNumber(1));
+}
+
+function addList(queue: Command, terminal: Terminal): void {
+  const command = queue.command("list").summary("list queues");
+  example(command, "List the queues that have, or recently had, messages.", ["quorate queue list"]);
+  addClientOptions(command).action(() => {
+    if (backendOf(command, terminal)?.features.includes("queue")) {
+      throw usageError(
+        '"queue list" is not supported on RabbitMQ, because AMQP cannot list queues: run rabbitmqctl list_queues',
+      );
+    }
+    return withQuorate(terminal, command, {}, async ({ q, print }) => {
+      const { namesOf } = await import("../../client/work/list-names.ts");
+      const names = await allOf(namesOf(q.store, "queue"));
+      print({
+        plain: () => tabbed(names.map((name) => [safe(name)])),
+        table: () =>
+          table(
+            ["QUEUE"],
+            names.map((name) => [safe(name)]),
+          ),
+        json: () => ({ queues: names }),
+      });
+    });
+  });
+}
+
+function addStats(queue: Command, terminal: Terminal): void {
+  const command = queue.command("stats").summary("print message counts").argument("<name>", "queue name");
+  example(
+    command,
+    "Print message counts: ready (including held), in ordered message groups, delayed, held by a consumer, and dead-lettered. RabbitMQ reports ready (excluding held), delayed and dead-lettered.",
+    ["quorate queue stats mail -w table"],
+  );
+  addClientOptions(command).action((name: string) =>
+    withQueue(terminal, command, name, async (it, { print, call }) => {
+      const length = await it.length(call);
+      const rows = Object.entries(length).map(([kind, count]) => [kind, String(count)]);
+      print({
+        plain: () => tabbed(rows),
+        table: () => table(["MESSAGES", "COUNT"], rows),
+        json: () => ({ queue: name, ...length }),
+      });
+    }),
+  );
+}
+
+interface SendWords {
+  readonly orderKey?: string;
+  readonly priority?: number;
+  readonly delay?: number;
+  readonly id?: string;
+  readonly header?: Readonly<Record<string, string>>;
+  readonly lines?: boolean;
+}
+
+/** Each message in flight takes over 10 KB of memory. */
+const SEND_BATCH = 1_000;
+
+function addSend(queue: Command, terminal: Terminal): void {
+  const command = queue
+    .command("send")
+    .summary("send a message")
+    .argument("<name>", "queue name")
+    .argument("[value]", "message body (default: read from standard input)")
+    .option("--order-key <key>", "message group: messages with the same key are delivered in order, one at a time")
+    .option("--priority <number>", "priority, from 0 (highest) to 9 (default: 5)", wholeNumber(0))
+    .option("--delay <duration>", "delay before delivery", longDuration(0))
+    .option("--id <id>", "deduplication ID: repeats within five minutes are ignored")
+    .option("--header <name=value>", "message header; repeatable", pairsOf)
+    .option("--lines", "send each line of standard input as a message")
+    .addOption(lanesOption());
+  example(command, "Send a message and print its token (message ID).", [
+    "quorate queue send mail hello",
+    "quorate queue send mail --order-key ada --id order-17 < order.json",
+    "seq 1000 | quorate queue send numbers --lines",
+  ]);
+  addClientOptions(command).action(async (name: string, value: string | undefined, words: SendWords) => {
+    const { orderKey: key, priority, delay: delayMs, id, header: headers, lines = false } = words;
+    const given = { key, priority, delayMs, id, headers };
+    const options = Object.fromEntries(Object.entries(given).filter(([, one]) => one !== undefined)) as SendOptions;
+    if (lines && (value !== undefined || id !== undefined)) {
+      throw usageError("--lines reads messages from standard input: remove the value argument and --id");
+    }
+    const messages = lines ? await readMessageLines(terminal) : [value ?? (await readMessage(terminal))];
+    await withQueue(terminal, command, name, async (it, { print, call }) => {
+      const sent: (SentMessage & Partial<Sent>)[] = [];
+      for (let start = 0; start < messages.length; start += SEND_BATCH) {
+        const batch = messages.slice(start, start + SEND_BATCH).map((message) => Buffer.from(message));
+        sent.push(...(await it.sendAll(batch, { ...options, ...call })));
+      }
+      print({
+        plain: () => tabbed(sent.map(({ token, duplicate }) => (duplicate ? [token, "duplicate"] : [token]))),
+        table: () =>
+          table(
+            ["TOKEN", "DUPLICATE"],
+            sent.map(({ token, duplicate = false }) => [token, String(duplicate)]),
+          ),
+        json: () => ({ queue: name, sent: sent.map(({ token, duplicate = false }) => ({ token, duplicate })) }),
+      });
+    });
+  });
+}
+
+const AT_ONCE = 64;
+
+interface ReceiveWords {
+  readonly max: number;
+  readonly timeout?: number;
+  readonly follow?: boolean;
+}
+
+function addReceive(queue: Command, terminal: Terminal): void {
+  const command = queue
+    .command("receive")
+    .summary("print messages and acknowledge them")
+    .argument("<name>", "queue name")
+    .option("--max <number>", "number of messages to receive", wholeNumber(1), 1)
+    .option("--timeout <duration>", "maximum time to wait for each message (default: no limit)", longDuration(0))
+    .option("--follow", "keep receiving until Ctrl-C")
+    .addOption(lanesOption());
+  example(
+    command,
+    "Receive messages, and acknowledge each after printing it. Exits with code 1 if no message arrives within --timeout.",
+    ["quorate queue receive mail", "quorate queue receive mail --max 10 --timeout 1s -w json"],
+  );
+  addClientOptions(command).action(async (name: string, { max, timeout, follow = false }: ReceiveWords) => {
+    if (follow) warnIgnored(terminal, command, ["--max"], "with --follow");
+    using interrupt = new Interrupt();
+    const { signal } = interrupt;
+    await withQueue(terminal, command, name, async (it, { print }) => {
+      const consumer = it.consumer({ prefetch: follow ? AT_ONCE : Math.min(max, AT_ONCE) });
+      const call = { signal, ...(timeout === undefined ? {} : { timeoutMs: timeout }) };
+      const receiveAll = async (): Promise<void> => {
+        for (let left = follow ? Number.POSITIVE_INFINITY : max; left > 0; ) {
+          const messages = await consumer.receive({ max: Math.min(left, AT_ONCE), ...call });
+          for (const message of messages) {
+            print(messageOutput(message));
+            // Where nobody reads any more this process ends now, and the message comes again.
+            await turn();
+            await message.ack();
+          }
+          left -= messages.length;
+        }
+      };
+      try {
+        await stayAlive(receiveAll());
+      } catch (error) {
+        if (!signal.aborted) throw error;
+      } finally {
+        await consumer.close();
+      }
+    });
+  });
+}
+
+function messageOutput({
+  token,
+  attempt,
+  id = null,
+  key = null,
+  headers,
+  value,
+}: ByteMessage): ReturnType<typeof outputOf> {
+  const more: JsonObject = { token, attempt, id, key, headers: { ...headers } };
+  return outputOf(value, more, [safe(token), String(attempt), safe(id ?? ""), safe(key ?? "")], HEAD);
+}
+
+const HEAD = ["TOKEN", "ATTEMPT", "ID", "KEY", "VALUE"];
+
+function outputOf(
+  value: Uint8Array | null,
+  more: JsonObject,
+  columns: readonly string[],
+  head: readonly string[],
+): { readonly plain: () => string; readonly table: () => string; readonly json: () => JsonObject } {
+  const text = byteString(value ?? new Uint8Array());
+  return {
+    plain: () => `${text}\n`,
+    table: () => table(head, [[...columns, printable(text)]]),
+    json: () => ({ ...more, value: base64(text) }),
+  };
+}
+
+function addDead(queue: Command, terminal: Terminal): void {
+  const command = queue
+    .command("dead")
+    .summary("list dead letters")
+    .argument("<name>", "queue name")
+    .option("--limit <number>", "maximum number to list (default: all)", wholeNumber(1));
+  example(
+    command,
+    "List dead letters (messages that were rejected or ran out of attempts): token, time, attempts, reason and body.",
+    ["quorate queue dead mail -w table"],
+  );
+  addClientOptions(command).action((name: string, { limit = Number.POSITIVE_INFINITY }: { readonly limit?: number }) =>
+    withQueue(terminal, command, name, async (it, { print }) => {
+      let left = limit;
+      for await (const { token, at, attempts, reason, value } of it.deadLetters.list()) {
+        if (left-- <= 0) return;
+        const when = new Date(at).toISOString();
+        const row = [safe(token), when, String(attempts), safe(reason)];
+        const output = outputOf(value, { token, at: when, attempts, reason }, row, DEAD_HEAD);
+        const shown = printable(byteString(value ?? new Uint8Array()));
+        print({ ...output, plain: () => tabbed([[...row, shown]]) });
+      }
+    }),
+  );
+}
+
+const DEAD_HEAD = ["TOKEN", "WHEN", "ATTEMPTS", "REASON", "VALUE"];
+
+function addReplay(queue: Command, terminal: Terminal): void {
+  const command = queue
+    .command("replay")
+    .summary("requeue dead letters")
+    .argument("<name>", "queue name")
+    .argument("[token]", "message token, from quorate queue dead")
+    .option("--all", "requeue all dead letters");
+  example(command, "Move dead letters back to the queue and reset their attempt counts.", [
+    "quorate queue replay mail 0c5e7f2c3ba8002k9r7vxq4h1zd",
+    "quorate queue replay mail --all",
+  ]);
+  addClientOptions(command).action(
+    (name: string, token: string | undefined, { all = false }: { readonly all?: boolean }) => {
+      if (all === (token !== undefined)) throw usageError("replay requires either a token or --all");
+      return withQueue(terminal, command, name, async (it, { print }) => {
+        const tokens = token === undefined ? [] : [token];
+        if (all) for await (const letter of it.deadLetters.list()) tokens.push(letter.token);
+        let count = 0;
+        for (const one of tokens) if (await it.deadLetters.replay(one)) count += 1;
+        if (!all && count === 0)
+          throw usageError(`dead letter ${JSON.stringify(token)} not found: list them with quorate queue dead`);
+        print({
+          plain: () => `${count} replayed\n`,
+          table: () => table(["REPLAYED"], [[String(count)]]),
+          json: () => ({ queue: name, replayed: count }),
+        });
+      });
+    },
+  );
+}
+
+function addDrop(queue: Command, terminal: Terminal): void {
+  const command = queue
+    .command("drop")
+    .summary("delete a dead letter")
+    .argument("<name>", "queue name")
+    .argument("<token>", "message token, from quorate queue dead");
+  example(command, "Delete a dead letter permanently.", ["quorate queue drop mail 0c5e7f2c3ba8002k9r7vxq4h1zd"]);
+  addClientOptions(command).action((name: string, token: string) =>
+    withQueue(terminal, command, name, async (it, { print }) => {
+      if (!(await it.deadLetters.drop(token))) {
+        throw usageError(`dead letter ${JSON.stringify(token)} not found: list them with quorate queue dead`);
+      }
+      print({
+        plain: () => byteStringOfText(`${token} dropped\n`),
+        table: () => table(["DROPPED"], [[safe(token)]]),
+        json: () => ({ queue: name, dropped: token }),
+      });
+    }),
+  );
+}

@@ -1,0 +1,246 @@
+/**
+ * `services register`: an instance that can be found for as long as a command runs.
+ *
+ *     command starts ─▶ registered ─▶ SIGTERM ─▶ draining ─(--linger)─▶ SIGTERM to the command ─▶ ended ─▶ released
+ */
+import { setTimeout as delay } from "node:timers/promises";
+import { type Command, InvalidArgumentError } from "commander";
+import { hasCode } from "../../client/context/operation-context.ts";
+import { commandCheck } from "../../client/discovery/checks/command-check.ts";
+import { grpcCheck } from "../../client/discovery/checks/grpc-check.ts";
+import { httpCheck } from "../../client/discovery/checks/http-check.ts";
+import { tcpCheck } from "../../client/discovery/checks/tcp-check.ts";
+import type { HealthCheck } from "../../client/discovery/registry/health.ts";
+import type { Registration } from "../../client/discovery/registry/registration.ts";
+import { stayAlive } from "../../shared/node/hold-process.ts";
+import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { addClientOptions, type LibraryContext, withQuorate } from "../client-options.ts";
+import { ExitCode, ExitWith, exitCodeOfSignal, oneLine, usageError } from "../failure.ts";
+import { table } from "../format/table.ts";
+import { durationOption, wholeNumber } from "../parse-arguments.ts";
+import { Interrupt } from "../run-under-lock/interrupt.ts";
+import { ProcessGroup } from "../run-under-lock/process-group.ts";
+import type { Terminal } from "../terminal.ts";
+import { example } from "./help.ts";
+import { addressOf, eachOf, pairsOf } from "./services-arguments.ts";
+
+interface RegisterOptions {
+  readonly address: string;
+  readonly port: number;
+  readonly id?: string;
+  readonly weight?: number;
+  readonly zone?: string;
+  readonly tag?: readonly string[];
+  readonly meta?: Readonly<Record<string, string>>;
+  readonly checkHttp?: readonly string[];
+  readonly checkTcp?: readonly string[];
+  readonly checkGrpc?: readonly string[];
+  readonly checkCommand?: readonly string[];
+  readonly checkEvery: number;
+  readonly linger: number;
+  readonly ttl: number;
+}
+
+/** From SIGTERM to SIGKILL for what a command has left in its group, ms. */
+const GRACE_MS = 5_000;
+/** Sessions end this much later at most than their time to live says, ms. */
+const TTL_SLACK_MS = 5_000;
+const TAKEN_PAUSE_MS = 250;
+
+export function addServicesRegister(services: Command, terminal: Terminal): void {
+  const command = services
+    .command("register")
+    .summary("register an instance while a command runs")
+    .argument("<name>", "service name")
+    .argument("[command...]", "command to run, after --")
+    .requiredOption("--address <address>", "IP address or host name of the instance (required)")
+    .requiredOption("--port <port>", "port of the instance (required)", wholeNumber(1))
+    .option("--id <id>", "instance ID, unique within the service (default: random)")
+    .option("--weight <number>", "relative load-balancing weight (default: 1)", positive)
+    .option("--zone <zone>", "zone of the instance, such as a rack or data center")
+    .option("--tag <tag>", "instance tag; repeatable", eachOf)
+    .option("--meta <name=value>", "metadata entry; repeatable", pairsOf)
+    .option("--check-http <url>", "health check: the URL must return 2xx; repeatable", eachOf)
+    .option("--check-tcp <host:port>", "health check: a TCP connection must succeed; repeatable", eachAddressOf)
+    .option("--check-grpc <host:port>", "health check: the gRPC server must report SERVING; repeatable", eachAddressOf)
+    .option("--check-command <line>", "health check: the shell command must exit with 0; repeatable", eachOf)
+    .addOption(durationOption("--check-every <duration>", "interval between health checks", "2s"))
+    .addOption(durationOption("--linger <duration>", "time to drain before forwarding a signal to the command", "2s"))
+    .addOption(
+      durationOption(
+        "--ttl <duration>",
+        "lease TTL: how long the instance stays registered if this process dies",
+        "10s",
+        1_000,
+      ),
+    );
+  example(
+    command,
+    "Run a command and register it as a service instance until it exits. Without a command, the instance stays registered until Ctrl-C. On SIGTERM, SIGINT or SIGHUP, the instance drains for --linger before the signal is forwarded.\n\nExits with the command's exit code, or 69 if registration fails, for example because another instance keeps the ID for longer than --ttl.",
+    [
+      "quorate services register shop --address 10.0.0.7 --port 8080 --check-tcp 127.0.0.1:8080 -- ./shop --listen :8080",
+      "quorate services register db --id db1 --address db1.internal --port 5432 --check-command 'pg_isready -q'",
+    ],
+  );
+  addClientOptions(command).action(async (name: string, words: readonly string[], options: RegisterOptions) => {
+    if (words.length > 0 && process.platform === "win32") {
+      throw usageError("running a command is not supported on Windows, which has no POSIX process groups");
+    }
+    using interrupt = new Interrupt();
+    const code = await withQuorate(terminal, command, { ttlMs: options.ttl, signal: interrupt.signal }, (context) =>
+      run(context, name, words, options, interrupt),
+    ).catch((error: unknown) => {
+      if (error instanceof ExitWith) throw error;
+      if (interrupt.first !== null) throw new ExitWith(exitCodeOfSignal(interrupt.first));
+      throw error;
+    });
+    throw new ExitWith(code);
+  });
+}
+
+/** @returns the exit code */
+async function run(
+  context: LibraryContext,
+  name: string,
+  words: readonly string[],
+  options: RegisterOptions,
+  interrupt: Interrupt,
+): Promise<number> {
+  const { terminal } = context;
+  const [file, ...args] = words;
+  const group = file === undefined ? null : new ProcessGroup([file, ...args], terminal.env);
+  await group?.started;
+  const ended = group?.ended ?? new Promise<number>(() => undefined);
+  try {
+    const registering = new AbortController();
+    // What has ended already is not to be found any more.
+    void ended.then(() => registering.abort());
+    const signal = AbortSignal.any([registering.signal, interrupt.signal]);
+    const registration = await registered(context, name, options, signal).catch((error: unknown) => {
+      if (registering.signal.aborted || interrupt.first !== null) return null;
+      throw error;
+    });
+    if (registration === null) {
+      if (interrupt.first !== null) group?.signal(interrupt.first);
+      return group === null ? ExitCode.ok : await ended;
+    }
+    await using there = registration;
+    registration.signal.addEventListener("abort", () => {
+      const { reason } = registration.signal;
+      if (reason?.code !== "RELEASED")
+        terminal.err(`quorate: the instance is no longer registered: ${oneLine(reason)}\n`);
+    });
+    if (group === null) tell(context, there);
+    return await stayAlive(untilOver(there, group, options.linger, interrupt));
+  } catch (error) {
+    throw new ExitWith(
+      error instanceof Error && "code" in error && error.code === "INVALID_ARGUMENT"
+        ? ExitCode.usage
+        : ExitCode.unavailable,
+      `Error: ${oneLine(error)}`,
+    );
+  } finally {
+    if (group !== null) await endRest(group);
+  }
+}
+
+/**
+ * Whoever had its id may have died just now, as when a supervisor starts it again: that one is seen until its session has ended,
+ * and is waited for.
+ */
+async function registered(
+  { terminal, q }: LibraryContext,
+  name: string,
+  options: RegisterOptions,
+  signal: AbortSignal,
+): Promise<Registration> {
+  const latest = performance.now() + options.ttl + TTL_SLACK_MS;
+  for (let isTold = false; ; isTold = true) {
+    try {
+      return await q.services.register(descriptionOf(name, options), { signal });
+    } catch (error) {
+      if (!hasCode(error, "TAKEN") || performance.now() >= latest) throw error;
+      if (!isTold) terminal.err(`quorate: waiting for the instance ID to become free: ${oneLine(error)}\n`);
+    }
+    await delay(TAKEN_PAUSE_MS, undefined, { signal });
+  }
+}
+
+/** Until the command has ended, or, without one, until a signal comes; then it drains before. */
+async function untilOver(
+  registration: Registration,
+  group: ProcessGroup | null,
+  lingerMs: number,
+  interrupt: Interrupt,
+): Promise<number> {
+  const { promise: interrupted, resolve } = Promise.withResolvers<void>();
+  if (interrupt.signal.aborted) resolve();
+  interrupt.signal.addEventListener("abort", () => resolve(), { once: true });
+  const ended = group?.ended ?? new Promise<number>(() => undefined);
+  const code = await Promise.race([ended, interrupted]);
+  if (typeof code === "number") return code;
+  // A store that cannot be reached must not keep the command from ending.
+  await registration.drain("stopping", { timeoutMs: GRACE_MS }).catch(() => undefined);
+  const { promise: lingered, resolve: go } = Promise.withResolvers<void>();
+  const timer = setTimeout(go, lingerMs);
+  await Promise.race([lingered, ended]);
+  clearTimeout(timer);
+  group?.signal(interrupt.first ?? "SIGTERM");
+  return group === null ? ExitCode.ok : await ended;
+}
+
+async function endRest(group: ProcessGroup): Promise<void> {
+  if (group.isGone) return;
+  group.signal("SIGTERM");
+  if (!(await group.gone(GRACE_MS))) group.signal("SIGKILL");
+}
+
+function tell({ print }: LibraryContext, { service, id }: Registration): void {
+  print({
+    plain: () => byteStringOfText(`${id}\n`),
+    table: () => table(["SERVICE", "ID"], [[service, id]]),
+    json: () => ({ service, id }),
+  });
+}
+
+function descriptionOf(service: string, options: RegisterOptions) {
+  const { address, port, id, weight, zone, tag: tags, meta: metadata } = options;
+  return {
+    service,
+    address,
+    port,
+    checks: checksOf(options),
+    ...(id === undefined ? {} : { id }),
+    ...(weight === undefined ? {} : { weight }),
+    ...(zone === undefined ? {} : { zone }),
+    ...(tags === undefined ? {} : { tags }),
+    ...(metadata === undefined ? {} : { metadata }),
+  };
+}
+
+function checksOf({
+  checkHttp = [],
+  checkTcp = [],
+  checkGrpc = [],
+  checkCommand = [],
+  checkEvery: everyMs,
+}: RegisterOptions): HealthCheck[] {
+  return [
+    ...checkHttp.map((url) => httpCheck(url, { everyMs })),
+    ...checkTcp.map((target) => tcpCheck(addressOf(target), { everyMs })),
+    ...checkGrpc.map((target) => grpcCheck(target, { everyMs })),
+    ...checkCommand.map((line) => commandCheck(["sh", "-c", line], { everyMs })),
+  ];
+}
+
+function eachAddressOf(text: string, before: readonly string[] = []): readonly string[] {
+  // Read for the error that it gives.
+  addressOf(text);
+  return [...before, text];
+}
+
+function positive(text: string): number {
+  const value = Number(text);
+  if (text.trim() === "" || !(value > 0)) throw new InvalidArgumentError("It must be a number above 0.");
+  return value;
+}

@@ -1,0 +1,171 @@
+/** `services list|watch|register|drain|maintenance|resume`. */
+import type { Command } from "commander";
+import { type Instance, type InstanceFilter, isWanted } from "../../client/discovery/registry/instance.ts";
+import type { Services } from "../../client/discovery/registry/services.ts";
+import { stayAlive } from "../../shared/node/hold-process.ts";
+import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { addClientOptions, type Output, withQuorate } from "../client-options.ts";
+import type { Json } from "../format/json.ts";
+import { hexId, table } from "../format/table.ts";
+import { Interrupt } from "../run-under-lock/interrupt.ts";
+import type { Terminal } from "../terminal.ts";
+import { example } from "./help.ts";
+import { eachOf } from "./services-arguments.ts";
+import { addServicesRegister } from "./services-register.ts";
+import { safe } from "./work-arguments.ts";
+
+interface FilterOptions {
+  readonly tag?: readonly string[];
+  readonly zone?: string;
+  readonly up?: boolean;
+}
+
+export function addServices(program: Command, terminal: Terminal): void {
+  const services = program.command("services");
+  example(services, "Service discovery: register, list, watch and drain service instances.", [
+    "quorate services register shop --address 10.0.0.7 --port 8080 -- ./shop",
+    "quorate services list shop -w table",
+  ]);
+  addList(services, terminal);
+  addWatch(services, terminal);
+  addServicesRegister(services, terminal);
+  addOrders(services, terminal);
+}
+
+function addFilter(command: Command): Command {
+  return command
+    .option("--tag <tag>", "only instances with this tag; repeatable", eachOf)
+    .option("--zone <zone>", "only instances in this zone")
+    .option("--up", "only instances that are up");
+}
+
+function addList(services: Command, terminal: Terminal): void {
+  const command = services
+    .command("list")
+    .summary("list instances")
+    .argument("[name]", "service name (default: all services)");
+  example(
+    addFilter(command),
+    "List instances: service, ID, address, state, weight, zone, tags, and the reason if the instance is not up.",
+    ["quorate services list -w table", "quorate services list shop --up --tag v2"],
+  );
+  addClientOptions(command).action((name: string | undefined, options: FilterOptions) =>
+    withQuorate(terminal, command, {}, async ({ q, print }) => {
+      const filter = filterOf(options);
+      if (name !== undefined) return print(instancesOutput(await q.services.instances(name, filter)));
+      const services = [...(await q.services.list())].sort(([a], [b]) => (a < b ? -1 : 1));
+      const found = services.flatMap(([, instances]) => instances);
+      print(instancesOutput(found.filter((instance) => isWanted(instance, filter))));
+    }),
+  );
+}
+
+function filterOf({ tag: tags, zone, up }: FilterOptions): InstanceFilter {
+  return {
+    states: up === true ? ["up"] : "all",
+    ...(tags === undefined ? {} : { tags }),
+    ...(zone === undefined ? {} : { zone }),
+  };
+}
+
+function addWatch(services: Command, terminal: Terminal): void {
+  const command = services.command("watch").summary("watch a service's instances").argument("<name>", "service name");
+  example(
+    addFilter(command),
+    "Print a service's instances now and after every change, until Ctrl-C. In plain output, a blank line ends each list.",
+    ["quorate services watch shop --up"],
+  );
+  addClientOptions(command).action(async (name: string, options: FilterOptions) => {
+    using interrupt = new Interrupt();
+    const { signal } = interrupt;
+    await withQuorate(terminal, command, { signal }, async ({ q, print }) => {
+      const printAll = async (): Promise<void> => {
+        for await (const { instances } of q.services.watch(name, filterOf(options), { signal })) {
+          const output = instancesOutput(instances);
+          print({ ...output, plain: () => `${output.plain()}\n` });
+        }
+      };
+      await stayAlive(printAll());
+    });
+  });
+}
+
+interface Order {
+  readonly verb: "drain" | "maintenance" | "resume";
+  readonly summary: string;
+  readonly description: string;
+  readonly done: string;
+  readonly give: (services: Services, name: string, id: string, reason: string) => Promise<void>;
+}
+
+const ORDERS: readonly Order[] = [
+  {
+    verb: "drain",
+    summary: "stop routing new requests to an instance",
+    description: "Stop routing new requests to an instance, until it registers again or is resumed.",
+    done: "draining",
+    give: (services, name, id, reason) => services.drain(name, id, reason),
+  },
+  {
+    verb: "maintenance",
+    summary: "put an instance into maintenance mode",
+    description: "Stop routing requests to an instance until `quorate services resume`, even if it registers again.",
+    done: "in maintenance",
+    give: (services, name, id, reason) => services.maintenance(name, id, reason),
+  },
+  {
+    verb: "resume",
+    summary: "undo drain or maintenance",
+    description:
+      "Undo `services drain` or `services maintenance`. A state that the instance set itself is not affected.",
+    done: "resumed",
+    give: (services, name, id) => services.resume(name, id),
+  },
+];
+
+function addOrders(services: Command, terminal: Terminal): void {
+  for (const { verb, summary, description, done, give } of ORDERS) {
+    const command = services
+      .command(verb)
+      .summary(summary)
+      .argument("<name>", "service name")
+      .argument("<id>", "instance ID");
+    if (verb !== "resume") command.option("--reason <text>", "reason to show in services list", "");
+    example(command, description, [
+      `quorate services ${verb} shop a1${verb === "maintenance" ? " --reason disk" : ""}`,
+    ]);
+    addClientOptions(command).action((name: string, id: string, options: { readonly reason?: string }) =>
+      withQuorate(terminal, command, {}, async ({ q, print }) => {
+        await give(q.services, name, id, options.reason ?? "");
+        print({
+          plain: () => byteStringOfText(`${id} ${done}\n`),
+          table: () => table(["SERVICE", "ID", "RESULT"], [[safe(name), safe(id), done]]),
+          json: () => ({ service: name, id, result: done }),
+        });
+      }),
+    );
+  }
+}
+
+const HEAD = ["SERVICE", "ID", "ADDRESS", "STATE", "WEIGHT", "ZONE", "TAGS", "REASON", "LEASE"];
+
+export function instancesOutput(instances: readonly Instance[]): Output {
+  return {
+    // The lease says nothing to a person who reads lines.
+    plain: () => instances.map((one) => byteStringOfText(`${rowOf(one).slice(0, -1).join("\t")}\n`)).join(""),
+    table: () => table(HEAD, instances.map(rowOf)),
+    json: () => ({ instances: instances.map(jsonOf) }),
+  };
+}
+
+function rowOf({ service, id, address, port, state, weight, zone = "", tags, reason, lease }: Instance): string[] {
+  const host = address.includes(":") ? `[${address}]` : address;
+  const texts = [service, id, `${host}:${port}`, state, String(weight), zone, tags.join(","), reason];
+  return [...texts.map(safe), hexId(lease)];
+}
+
+function jsonOf({ service, id, address, port, state, reason, weight, zone, ...more }: Instance): Json {
+  const { tags, metadata, lease, fence } = more;
+  const fixed = { service, id, address, port, state, reason, weight, tags: [...tags], metadata: { ...metadata } };
+  return { ...fixed, lease, fence, ...(zone === undefined ? {} : { zone }) };
+}

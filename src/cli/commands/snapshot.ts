@@ -1,0 +1,158 @@
+/** The `snapshot` subcommands, with the flags and output of etcdctl (save) and etcdutl (status, restore). */
+import { type Command, Option } from "commander";
+import { bodyBytes } from "../../server/member/snapshot-file.ts";
+import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { counted } from "../backup/format.ts";
+import { incompleteWarning, saveUnlessIncomplete } from "../backup/incomplete.ts";
+import { readOffline } from "../backup/offline.ts";
+import { type SnapshotFile, verifySnapshot } from "../backup/snapshot-reader.ts";
+import { addClientOptions, type Output, surroundingsOf, withClient } from "../client-options.ts";
+import { valueOf } from "../client-settings.ts";
+import { usageError } from "../failure.ts";
+import { hexId, plainRows, table } from "../format/table.ts";
+import { wholeNumber } from "../parse-arguments.ts";
+import type { Setting } from "../serve/sources.ts";
+import { type Terminal, warn } from "../terminal.ts";
+import { sizeText } from "./endpoint.ts";
+import { example } from "./help.ts";
+
+/** Flags that `serve` has too, and that are parsed by its code. */
+const MEMBER_FLAGS: readonly (readonly [name: string, value: string, help: string])[] = [
+  ["data-dir", "path", "directory to create; must be missing or empty (default: <name>.quorate)"],
+  ["name", "text", "name of this member (default: default)"],
+  ["initial-cluster", "members", "all members of the new cluster, as name=peer-url,... (default: only this one)"],
+  ["initial-cluster-token", "text", "token of the new cluster"],
+  ["initial-advertise-peer-urls", "urls", "peer URLs of this member (default: http://localhost:2380)"],
+  ["engine", "name", "consensus engine of the new cluster: raft, paxos or zab (default: raft)"],
+  ["phase2-quorum", "number", "commit quorum, for --engine paxos (default: a majority)"],
+];
+
+interface RestoreFlags {
+  readonly bumpRevision?: number;
+  readonly markCompacted?: boolean;
+  readonly skipHashCheck?: boolean;
+  readonly walDir?: string;
+}
+
+export function addSnapshot(program: Command, terminal: Terminal): void {
+  const group = program
+    .command("snapshot")
+    .description("Save, inspect and restore snapshots of a member's keys, history, leases and users.");
+  addSave(group, terminal);
+  addStatus(group, terminal);
+  addRestore(group, terminal);
+}
+
+function addSave(group: Command, terminal: Terminal): void {
+  const command = group
+    .command("save")
+    .argument("<file>", "output file, replaced atomically after its checksum is verified")
+    .option("--data-dir <path>", "save a shared data directory, or that of a stopped member (after quorum loss)");
+  example(
+    command,
+    "Download a snapshot from the first reachable endpoint, or read it from a stopped member's directory. Without a quorum, password logins fail: use --data-dir.",
+    [
+      "quorate snapshot save /var/backups/quorate.db",
+      "quorate snapshot save --data-dir /var/lib/quorate /var/backups/survivor.db",
+    ],
+  );
+  addClientOptions(command).action(async (path: string) => {
+    const { print } = surroundingsOf(terminal, command);
+    const report = (saved: SnapshotFile): void =>
+      print({ ...statusOutput(saved), plain: () => byteStringOfText(`Snapshot saved at ${path}\n`) });
+    const { downloadSnapshot, saveKeyspace } = await import("../backup/snapshot-save.ts");
+    const offline = await readOffline(terminal, command);
+    if (offline === null)
+      return await withClient(terminal, command, async ({ client }) => report(await downloadSnapshot(client, path)));
+    const { keyspace, shortfall } = offline;
+    report(await saveUnlessIncomplete(path, shortfall, (to) => saveKeyspace(keyspace, to, shortfall !== null)));
+  });
+}
+
+function addStatus(group: Command, terminal: Terminal): void {
+  const command = group
+    .command("status")
+    .argument("<file>", "file written by snapshot save")
+    .option("-w, --write-out <format>", "output format: simple, table, json or fields (default: simple)");
+  example(command, "Verify a snapshot's checksum, and print its hash, revision, key count, size and storage version.", [
+    "quorate snapshot status /var/backups/quorate.db -w table",
+  ]);
+  command.action(async (path: string) => {
+    const isFields = valueOf(command, terminal, "writeOut").text === "fields";
+    const surroundings = isFields ? null : surroundingsOf(terminal, command);
+    const file = await verifySnapshot(path);
+    if (file.incomplete === true) warn(terminal, incompleteWarning(path));
+    if (surroundings === null) terminal.out(statusOutput(file).fields);
+    else surroundings.print(statusOutput(file));
+  });
+}
+
+function statusOutput({
+  sha256,
+  revision,
+  keys,
+  imageBytes,
+  version,
+}: SnapshotFile): Output & { readonly fields: string } {
+  const hash = sha256.readUInt32BE(0);
+  const size = bodyBytes(imageBytes);
+  const rows = [[hash.toString(16), String(revision), String(keys), sizeText(size), version]];
+  return {
+    plain: () => plainRows(rows, ", "),
+    table: () => table(["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION"], rows),
+    json: () => ({ hash, revision, totalKey: keys, totalSize: size, version }),
+    fields: `"Hash" : ${hash}\n"Revision" : ${revision}\n"Keys" : ${keys}\n"Size" : ${size}\n"Version" : ${version}\n`,
+  };
+}
+
+function addRestore(group: Command, terminal: Terminal): void {
+  const command = group.command("restore").argument("<file>", "file written by snapshot save");
+  const settings = new Map<string, Setting>();
+  for (const [name, value, help] of MEMBER_FLAGS) {
+    command.option(`--${name} <${value}>`, help);
+    command.on(`option:${name}`, (text: string) => settings.set(name, { text, source: `--${name}` }));
+  }
+  command.option(
+    "--bump-revision <number>",
+    "add this to the revision; 0 keeps the revision and the history (default: raise it to a number derived from the clock)",
+    wholeNumber(0),
+  );
+  addSwitch(command, "mark-compacted", "compact up to the raised revision; required with --bump-revision above 0");
+  addSwitch(command, "skip-hash-check", "restore even if the SHA-256 checksum is wrong or missing");
+  command
+    .option("--wal-dir <path>", "ignored: the log is always in the data directory")
+    .option("--initial-memory-map-size <bytes>", "ignored: Quorate maps no files");
+  example(
+    command,
+    "Create one member's data directory from a snapshot. Run it for each member, with the same file and cluster flags.",
+    ["quorate snapshot restore /var/backups/quorate.db --data-dir /var/lib/quorate"],
+  );
+  command.action(
+    async (path: string, { bumpRevision, markCompacted = false, skipHashCheck = false, walDir }: RestoreFlags) => {
+      if (bumpRevision !== undefined && bumpRevision > 0 !== markCompacted)
+        throw usageError(`--bump-revision is ${bumpRevision}: ${markCompacted ? "remove" : "add"} --mark-compacted`);
+      if (walDir) warn(terminal, `--wal-dir ${JSON.stringify(walDir)} is ignored: the log is in the data directory`);
+      const config = (await import("../serve/config.ts")).serveConfig(settings);
+      (await import("../serve/heap.ts")).raiseHeapLimit();
+      const { restoreSnapshot } = await import("../backup/snapshot-restore.ts");
+      const { members, keys, revision, clusterId } = await restoreSnapshot(path, {
+        ...config,
+        bumpRevision,
+        skipHashCheck,
+        warn: (message) => warn(terminal, message),
+      });
+      for (const { id, peerUrls } of members) terminal.out(`added member ${hexId(id)} at ${peerUrls.join(",")}\n`);
+      terminal.out(
+        `restored ${counted(keys)} to ${config.dataDir}: cluster ${hexId(clusterId)}, revision ${revision}\n`,
+      );
+    },
+  );
+}
+
+/** Also accepts Go's `--name=true` and `--name=false`. An optional value would consume a file name that follows. */
+function addSwitch(command: Command, name: string, help: string): void {
+  const option = new Option(`--${name}`, help);
+  command.addOption(option);
+  for (const value of [true, false])
+    command.addOption(new Option(`--${name}=${value}`).hideHelp().implies({ [option.attributeName()]: value }));
+}

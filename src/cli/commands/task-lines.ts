@@ -1,0 +1,55 @@
+/** `task submit --lines`: one task for each line of JSON. */
+import type { Command } from "commander";
+import { identifier } from "../../client/kv/names.ts";
+import type { SubmitOptions, TaskSubmission } from "../../client/work/tasks/options.ts";
+import { withQuorate } from "../client-options.ts";
+import { usageError } from "../failure.ts";
+import type { Json } from "../format/json.ts";
+import { table } from "../format/table.ts";
+import { readTextLines, STDIN } from "../input.ts";
+import { parseExactJson } from "../json-input.ts";
+import { type Terminal, warn } from "../terminal.ts";
+import { jsonText, safe, tabbed } from "./work-arguments.ts";
+
+/** Parses every line first, so that bad input submits nothing. */
+export async function submitLines(
+  terminal: Terminal,
+  command: Command,
+  type: string,
+  options: SubmitOptions,
+): Promise<void> {
+  const { idField } = command.opts<{ readonly idField?: string }>();
+  let hasWarned = false;
+  const warnFirst = (message: string): void => {
+    if (!hasWarned) warn(terminal, message);
+    hasWarned = true;
+  };
+  const submissions = (await readTextLines(terminal)).flatMap((line, at): TaskSubmission<Json>[] => {
+    if (line.trim() === "") return [];
+    const where = `line ${at + 1} of ${STDIN}`;
+    const input = parseExactJson(line, where, warnFirst);
+    return [{ ...options, input, ...(idField === undefined ? {} : { id: idOf(input, idField, where) }) }];
+  });
+  if (submissions.length === 0) warn(terminal, `${STDIN} has no lines of JSON, so no tasks are submitted`);
+  await withQuorate(terminal, command, {}, async ({ q, print }) => {
+    const handles = await q.tasks.type<Json, unknown>(type).submitAll(submissions);
+    const tasks = handles.map(({ id, duplicate }) => ({ id, duplicate }));
+    print({
+      plain: () => tabbed(tasks.map(({ id, duplicate }) => (duplicate ? [safe(id), "duplicate"] : [safe(id)]))),
+      table: () =>
+        table(
+          ["TYPE", "ID", "DUPLICATE"],
+          tasks.map(({ id, duplicate }) => [safe(type), safe(id), String(duplicate)]),
+        ),
+      json: () => ({ type, tasks }),
+    });
+  });
+}
+
+function idOf(input: Json, field: string, where: string): string {
+  const id: unknown = typeof input === "object" && input !== null ? Reflect.get(input, field) : undefined;
+  if (typeof id !== "string" && typeof id !== "number")
+    throw usageError(`${where} has no string or number in the field ${jsonText(field)}: add it, or change --id-field`);
+  identifier(String(id), where, field);
+  return String(id);
+}

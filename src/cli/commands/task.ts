@@ -1,0 +1,324 @@
+/** `task submit|status|result|cancel|list|retry|remove|pause|resume`. */
+import { type Command, Option } from "commander";
+import type { TaskDetails, TaskHandle, TaskStatus } from "../../client/work/tasks/handle.ts";
+import type { TaskSummary } from "../../client/work/tasks/list.ts";
+import type { SubmitOptions } from "../../client/work/tasks/tasks.ts";
+import { stayAlive } from "../../shared/node/hold-process.ts";
+import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { warnIgnored } from "../argument-checks.ts";
+import { addClientOptions, type LibraryContext, type Output, withQuorate } from "../client-options.ts";
+import { usageError } from "../failure.ts";
+import type { Json } from "../format/json.ts";
+import { LiveLine, progressText } from "../format/progress-line.ts";
+import { table } from "../format/table.ts";
+import { readJsonArgument, readOptionalJson } from "../input.ts";
+import { wholeNumber } from "../parse-arguments.ts";
+import { Interrupt } from "../run-under-lock/interrupt.ts";
+import type { Terminal } from "../terminal.ts";
+import { example } from "./help.ts";
+import { addPauseAndResume } from "./queue-pause.ts";
+import { detailRows } from "./task-details.ts";
+import { addRetryAndRemove } from "./task-failed.ts";
+import { submitLines } from "./task-lines.ts";
+import { allOf, jsonText, longDuration, safe, tabbed, taskWord } from "./work-arguments.ts";
+
+export function addTask(program: Command, terminal: Terminal): void {
+  const task = program.command("task");
+  example(task, "Submit, inspect and manage background tasks. Run `quorate worker` to process them.", [
+    "quorate task submit resize '\"a.png\"' --wait",
+    "quorate task list",
+  ]);
+  addSubmit(task, terminal);
+  addStatus(task, terminal);
+  addResult(task, terminal);
+  addCancel(task, terminal);
+  addList(task, terminal);
+  addRetryAndRemove(task, terminal);
+  addPauseAndResume(task, terminal, "task");
+}
+
+interface SubmitWords {
+  readonly id?: string;
+  readonly lines?: boolean;
+  readonly idField?: string;
+  readonly attempts?: number;
+  readonly priority?: number;
+  readonly delay?: number;
+  readonly queueTimeout?: number;
+  readonly affinity?: string;
+  readonly limitKey?: string;
+  readonly after?: SubmitOptions["after"];
+  readonly join?: SubmitOptions["join"];
+  readonly wait?: boolean;
+  readonly timeout?: number;
+}
+
+function addSubmit(task: Command, terminal: Terminal): void {
+  const command = task
+    .command("submit")
+    .summary("submit a task")
+    .argument("<type>", "task type")
+    .argument("[input]", "JSON for the handler; - waits for standard input (default: piped input, or null)")
+    .option("--id <id>", "task ID; submitting the same ID again creates no new task (default: generated)")
+    .addOption(
+      new Option("--lines", "submit one task for each line of JSON on standard input").conflicts(["id", "wait"]),
+    )
+    .option("--id-field <name>", "with --lines: use this field of each input as its task ID")
+    .option("--attempts <number>", "maximum attempts (default: the task type's setting)", wholeNumber(1))
+    .option("--priority <number>", "priority, from 0 (highest) to 9 (default: 5)", wholeNumber(0))
+    .option("--delay <duration>", "delay before the task may start", longDuration(0))
+    .option("--queue-timeout <duration>", "fail the task if it has not started within this time", longDuration(1))
+    .option("--affinity <text>", "route tasks with this value to the same worker while it has capacity")
+    .option("--limit-key <key>", "key for the task type's per-key limits")
+    .option("--after <type=id>", "start after this task is done; repeatable", taskWord)
+    .addOption(
+      new Option(
+        "--join <when>",
+        "with --after: wait until the dependencies succeed (all), or finish in any state (settled)",
+      ).choices(["all", "settled"]),
+    )
+    .option("--wait", "wait for the result and print it")
+    .option("--timeout <duration>", "with --wait: maximum time to wait (default: no limit)", longDuration(0));
+  example(
+    command,
+    "Submit a task and print its ID. With --wait, print its result instead, and show progress on standard error.",
+    [
+      'quorate task submit resize \'{"file":"a.png"}\'',
+      "./make-input | quorate task submit resize -",
+      "quorate task submit resize --lines --id-field file < images.jsonl",
+      "quorate task submit report --after count=1 --after count=2 --wait",
+    ],
+  );
+  addClientOptions(command).action(async (type: string, argument: string | undefined, words: SubmitWords) => {
+    if (words.wait !== true) warnIgnored(terminal, command, ["--timeout"], "without --wait");
+    if (words.after === undefined) warnIgnored(terminal, command, ["--join"], "without --after");
+    const {
+      id,
+      attempts,
+      priority,
+      delay: delayMs,
+      queueTimeout: queueMs,
+      affinity,
+      limitKey: key,
+      after,
+      join,
+    } = words;
+    const given = { id, attempts, priority, delayMs, queueMs, affinity, key, after, join };
+    const options = Object.fromEntries(Object.entries(given).filter(([, one]) => one !== undefined)) as SubmitOptions;
+    if (words.lines === true) {
+      if ((argument ?? "-") !== "-")
+        throw usageError(`--lines reads standard input: remove the argument ${jsonText(argument)}, and use < FILE`);
+      return await submitLines(terminal, command, type, options);
+    }
+    if (words.idField !== undefined) throw usageError("--id-field needs --lines; for a single task, use --id");
+    const input = await (argument === undefined
+      ? readOptionalJson(terminal)
+      : readJsonArgument(terminal, "the input", argument));
+    await withQuorate(terminal, command, {}, async (context) => {
+      const handle = await context.q.tasks.type<unknown, unknown>(type).submit(input, options);
+      if (words.wait === true) return await printResult(context, handle, words.timeout);
+      const { duplicate } = handle;
+      context.print({
+        plain: () => byteStringOfText(`${handle.id}${duplicate ? "\tduplicate" : ""}\n`),
+        table: () => table(["TYPE", "ID", "DUPLICATE"], [[safe(type), safe(handle.id), String(duplicate)]]),
+        json: () => ({ type, id: handle.id, duplicate }),
+      });
+    });
+  });
+}
+
+/** Waits for a task, and tells how far it is meanwhile. */
+async function printResult(
+  { terminal, print }: LibraryContext,
+  handle: TaskHandle<unknown>,
+  timeoutMs: number | undefined,
+): Promise<void> {
+  using interrupt = new Interrupt();
+  const over = new AbortController();
+  interrupt.signal.addEventListener("abort", () => over.abort(interrupt.signal.reason), { once: true });
+  const tell = async (): Promise<void> => {
+    using line = new LiveLine(terminal);
+    for await (const value of handle.progress({ signal: over.signal })) {
+      line.show(`${handle.type} ${handle.id}  ${progressText(value)}`);
+    }
+  };
+  const telling = tell();
+  let result: unknown;
+  try {
+    const call = { signal: over.signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
+    result = await stayAlive(handle.result(call));
+  } finally {
+    over.abort();
+    await telling;
+  }
+  print({
+    plain: () => byteStringOfText(`${jsonText(result)}\n`),
+    table: () => table(["TYPE", "ID", "RESULT"], [[safe(handle.type), safe(handle.id), safe(jsonText(result))]]),
+    json: () => ({ type: handle.type, id: handle.id, result: result as Json }),
+  });
+}
+
+/** Verbs about one task. */
+function addOne(task: Command, verb: string, summary: string): Command {
+  return task.command(verb).summary(summary).argument("<type>", "task type").argument("<id>", "task ID");
+}
+
+function addResult(task: Command, terminal: Terminal): void {
+  const command = addOne(task, "result", "wait for a task's result and print it").option(
+    "--timeout <duration>",
+    "maximum time to wait (default: no limit)",
+    longDuration(0),
+  );
+  example(command, "Wait for a task's result and print it as JSON. Progress is shown on standard error.", [
+    "quorate task result resize 17 --timeout 1m",
+  ]);
+  addClientOptions(command).action((type: string, id: string, { timeout }: { readonly timeout?: number }) =>
+    withQuorate(terminal, command, {}, (context) =>
+      printResult(context, context.q.tasks.type<unknown, unknown>(type).handle(id), timeout),
+    ),
+  );
+}
+
+function addStatus(task: Command, terminal: Terminal): void {
+  const command = addOne(task, "status", "print a task's state").option(
+    "--details",
+    "also print the input, timestamps, and each failed attempt's stack and cause",
+  );
+  example(
+    command,
+    "Print a task's state (blocked, waiting, running, done, failed or cancelled), its attempts, and its progress, result or error.",
+    ["quorate task status resize 17", "quorate task status resize 17 --details"],
+  );
+  addClientOptions(command).action((type: string, id: string, { details }: { readonly details?: boolean }) =>
+    withQuorate(terminal, command, {}, async ({ q, print }) => {
+      const handle = q.tasks.type<unknown, unknown>(type).handle(id);
+      if (details === true) print(detailsOutput(type, id, await handle.status({ details })));
+      else print(statusOutput(type, id, await handle.status()));
+    }),
+  );
+}
+
+function statusOutput(type: string, id: string, status: TaskStatus<unknown>): Output {
+  const attempts = "attempts" in status ? String(status.attempts) : "";
+  const row = [status.state, attempts, safe(detailOf(status))];
+  return {
+    plain: () => tabbed([row]),
+    table: () => table(["TYPE", "ID", "STATE", "ATTEMPTS", "MORE"], [[safe(type), safe(id), ...row]]),
+    json: () => ({ type, id, ...(status as unknown as Readonly<Record<string, Json>>) }),
+  };
+}
+
+function detailsOutput(type: string, id: string, details: TaskDetails<unknown>): Output {
+  const summary = safe(detailOf(details));
+  const rows = [
+    ["state", details.state],
+    ...("attempts" in details ? [["attempts", String(details.attempts)]] : []),
+    ...(summary === "" ? [] : [[details.state === "done" ? "result" : "summary", summary]]),
+    ...detailRows(details),
+  ];
+  return {
+    ...statusOutput(type, id, details),
+    plain: () => tabbed(rows),
+    table: () => table(["FIELD", "VALUE"], rows),
+  };
+}
+
+function detailOf(status: TaskStatus<unknown>): string {
+  switch (status.state) {
+    case "blocked":
+      return `by ${status.by}`;
+    case "waiting":
+    case "running": {
+      const { progress, reason } = status;
+      const last = reason === undefined ? [] : [`last attempt: ${reason}`];
+      return [...(progress === null ? [] : [progressText(progress)]), ...last].join("; ");
+    }
+    case "done":
+      return jsonText(status.result);
+    case "failed":
+      return status.reason;
+    case "cancelled":
+      return "";
+  }
+}
+
+function addCancel(task: Command, terminal: Terminal): void {
+  const command = addOne(task, "cancel", "cancel a task");
+  example(
+    command,
+    "Cancel a task. If it is running, its handler's AbortSignal is aborted; otherwise it is cancelled immediately.",
+    ["quorate task cancel resize 17"],
+  );
+  addClientOptions(command).action((type: string, id: string) =>
+    withQuorate(terminal, command, {}, async ({ q, print }) => {
+      const done = (await q.tasks.type(type).handle(id).cancel()) ? "cancelled" : "had ended before";
+      print({
+        plain: () => byteStringOfText(`${id} ${done}\n`),
+        table: () => table(["TYPE", "ID", "RESULT"], [[safe(type), safe(id), done]]),
+        json: () => ({ type, id, result: done }),
+      });
+    }),
+  );
+}
+
+const STATES: readonly TaskSummary["state"][] = ["blocked", "waiting", "running", "done", "failed", "cancelled"];
+
+function addList(task: Command, terminal: Terminal): void {
+  const command = task
+    .command("list")
+    .summary("list task types, or the tasks of one type")
+    .argument("[type]", "task type")
+    .addOption(new Option("--state <state>", "only tasks in this state").choices(STATES))
+    .option("--limit <number>", "maximum number to list (default: all)", wholeNumber(1));
+  example(
+    command,
+    "List task types with their counts of blocked, waiting and running tasks. With a type, list its tasks: ID, state, attempts and failure reason.",
+    ["quorate task list -w table", "quorate task list resize --state failed"],
+  );
+  addClientOptions(command).action(
+    (type: string | undefined, options: { readonly state?: TaskSummary["state"]; readonly limit?: number }) =>
+      withQuorate(terminal, command, {}, async (context) => {
+        if (type === undefined) warnIgnored(terminal, command, ["--state", "--limit"], "without a task type");
+        context.print(type === undefined ? await typesOutput(context) : await tasksOutput(context, type, options));
+      }),
+  );
+}
+
+async function typesOutput({ q }: LibraryContext): Promise<Output> {
+  const types: {
+    readonly type: string;
+    readonly blocked: number;
+    readonly waiting: number;
+    readonly running: number;
+  }[] = [];
+  for await (const type of q.tasks.types()) types.push({ type, ...(await q.tasks.type(type).length()) });
+  const rows = types.map(({ type, blocked, waiting, running }) => [
+    safe(type),
+    ...[blocked, waiting, running].map(String),
+  ]);
+  return {
+    plain: () => tabbed(rows),
+    table: () => table(["TYPE", "BLOCKED", "WAITING", "RUNNING"], rows),
+    json: () => ({ types }),
+  };
+}
+
+async function tasksOutput(
+  { q }: LibraryContext,
+  type: string,
+  { state, limit }: { readonly state?: TaskSummary["state"]; readonly limit?: number },
+): Promise<Output> {
+  const options = { ...(state === undefined ? {} : { state }), ...(limit === undefined ? {} : { limit }) };
+  const tasks = await allOf(q.tasks.type(type).list(options));
+  const rows = tasks.map(({ id, state, attempts, reason = "" }) => [
+    safe(id),
+    state,
+    String(attempts ?? ""),
+    safe(reason),
+  ]);
+  return {
+    plain: () => tabbed(rows),
+    table: () => table(["ID", "STATE", "ATTEMPTS", "REASON"], rows),
+    json: () => ({ type, tasks: tasks.map(({ type: _, ...task }) => ({ ...task })) }),
+  };
+}

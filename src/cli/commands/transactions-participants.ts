@@ -1,0 +1,83 @@
+/** `txn … --participants FILE`: operates on three-phase transactions through their participants. */
+import { connectStore } from "../../client/connection/connect-store.ts";
+import { Wait } from "../../client/context/operation-context.ts";
+import { Realm } from "../../client/transactions/coordinator/coordinator-id.ts";
+import { KV, realmOf, validParticipant } from "../../client/transactions/names.ts";
+import type { Participant } from "../../client/transactions/participant.ts";
+import { StoreParticipant } from "../../client/transactions/store/store-participant.ts";
+import { Directory, type RecoveryContext } from "../../client/transactions/three-phase/directory.ts";
+import { ThreePhaseOperations } from "../../client/transactions/three-phase/operations.ts";
+import { nodeClock } from "../../shared/node/clock.ts";
+import { nodeRandom } from "../../shared/node/random.ts";
+import { type Connection, storeOptions } from "../client-settings.ts";
+import { callError, oneLine, usageError } from "../failure.ts";
+import { type Terminal, warn } from "../terminal.ts";
+import { defaultExportOf } from "../user-module.ts";
+
+const EXPECTED = 'an array of participants, such as [postgres("orders", url), mariadb("stock", url)]';
+
+/**
+ * The cluster is added as the participant "kv" if it is reachable. This does not use `q.transactions.use()`, which would
+ * start recovering the transactions that the operator only wants to see.
+ */
+export async function withParticipants<T>(
+  file: string,
+  connection: Connection,
+  terminal: Terminal,
+  run: (operations: ThreePhaseOperations) => Promise<T>,
+): Promise<T> {
+  const participants = await participantsOf(file, terminal);
+  const withoutCluster = (error: unknown): null => {
+    warn(terminal, `continuing without the cluster: ${oneLine(error)}`);
+    return null;
+  };
+  await using store =
+    connection.dataDir !== undefined
+      ? await (await import("../client/data-dir.ts")).attach(connection.dataDir, connection)
+      : await connectStore(
+          connection.endpoints.map(({ text }) => text),
+          { ...storeOptions(connection), connectTimeoutMs: connection.dialTimeoutMs },
+        ).catch(withoutCluster);
+  const realm = store === null ? null : await new Realm(store).read().catch(withoutCluster);
+  if (store !== null && realm !== null) participants.set(KV, new StoreParticipant(KV, store));
+  const context: RecoveryContext = {
+    clock: nodeClock,
+    random: nodeRandom(),
+    participants,
+    callTimeoutMs: connection.commandTimeoutMs,
+    ...(realm === null
+      ? {}
+      : { isForeign: async (participant, name) => participant === KV && realm !== realmOf(name) }),
+  };
+  using wait = new Wait(nodeClock, {});
+  const directory = new Directory(context, wait);
+  // Otherwise an empty list would read as "nothing is in doubt".
+  const probes = directory.names.map((name) =>
+    directory.inDoubt(name).catch((error: unknown) => warn(terminal, `${name} is unreachable: ${oneLine(error)}`)),
+  );
+  await wait.held(Promise.all(probes));
+  return await wait.held(run(new ThreePhaseOperations(directory)));
+}
+
+/** A function that fails is skipped: `connect()` rejects while a store is down, and the others may be a majority. */
+async function participantsOf(file: string, terminal: Terminal): Promise<Map<string, Participant<object>>> {
+  const entries = await defaultExportOf(file, EXPECTED);
+  if (!Array.isArray(entries) || entries.length === 0) throw usageError(`${file} must export ${EXPECTED}`);
+  const results = await Promise.allSettled(
+    entries.map(async (entry: unknown): Promise<unknown> => (typeof entry === "function" ? await entry() : entry)),
+  );
+  const participants = new Map<string, Participant<object>>();
+  for (const [index, result] of results.entries()) {
+    if (result.status === "rejected") {
+      warn(terminal, `skipping entry ${index + 1} of ${file}: ${oneLine(result.reason)}`);
+      continue;
+    }
+    validParticipant(result.value, file, `entry ${index + 1}`);
+    const participant = result.value as Participant<object>;
+    if (participant.name === KV || participants.has(participant.name))
+      throw usageError(`${file}: the name ${participant.name} is taken: use unique names other than "${KV}"`);
+    participants.set(participant.name, participant);
+  }
+  if (participants.size === 0) throw callError(`no participant of ${file} is available: retry when one is reachable`);
+  return participants;
+}

@@ -1,0 +1,303 @@
+/** `auth enable|disable|status`, `user …` and `role …`: who may do what. Output is etcdctl's. */
+import { type Command, Option } from "commander";
+import { hasCode } from "../../client/context/operation-context.ts";
+import { prefixEnd } from "../../client/kv/requests.ts";
+import { escapeControls } from "../../shared/node/control-characters.ts";
+import type * as authMethods from "../../shared/wire/auth-methods.ts";
+import { byteString, byteStringOfText, bytesOf } from "../../shared/wire/byte-string.ts";
+import { type Permission, Permission_Type as Type } from "../../shared/wire/gen/authpb/auth_pb.ts";
+import type { ResponseHeader } from "../../shared/wire/gen/etcdserverpb/header_pb.ts";
+import { addClientOptions, type ClientContext, withClient } from "../client-options.ts";
+import { usageError } from "../failure.ts";
+import { headerJson, type JsonObject } from "../format/json.ts";
+import { printable, table } from "../format/table.ts";
+import { readPassword } from "../password.ts";
+import { keyRange } from "../requests.ts";
+import { type Terminal, warn } from "../terminal.ts";
+import { example } from "./help.ts";
+
+type Calls = typeof authMethods;
+
+/** What a verb of one call has to say. */
+interface Said {
+  readonly header?: ResponseHeader | undefined;
+  readonly plain: string;
+  readonly rows?: readonly (readonly string[])[];
+  readonly json?: JsonObject;
+}
+
+/** Adds a verb whose arguments are plain words. */
+function add(
+  group: Command,
+  terminal: Terminal,
+  [usage, summary, sample]: readonly [usage: string, summary: string, sample: string],
+  run: (
+    context: ClientContext,
+    calls: Calls,
+    words: readonly string[],
+    options: Readonly<Record<string, unknown>>,
+  ) => Promise<Said>,
+): Command {
+  const command = group.command(usage).summary(summary);
+  example(command, `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`, [`quorate ${sample}`]);
+  return addClientOptions(command).action((...given: unknown[]) =>
+    withClient(terminal, command, async (context) => {
+      const words = command.args;
+      const options = given.at(-2) as Readonly<Record<string, unknown>>;
+      const {
+        header,
+        plain,
+        rows = [],
+        json = {},
+      } = await run(context, await import("../../shared/wire/auth-methods.ts"), words, options);
+      const text = escapeControls(plain, { multiline: true });
+      context.print({
+        plain: () => byteStringOfText(text),
+        table: () =>
+          rows.length === 0
+            ? text
+            : table(
+                ["NAME"],
+                rows.map((row) => [...row]),
+              ),
+        json: () => ({ header: headerJson(header), ...json }),
+      });
+    }),
+  );
+}
+
+export function addAuth(program: Command, terminal: Terminal): void {
+  const auth = program.command("auth");
+  example(auth, "Enable, disable or check authentication.", ["quorate auth enable"]);
+  add(auth, terminal, ["enable", "enable authentication", "auth enable"], async ({ client }, calls) => {
+    const { header } = await client.call(calls.authEnable, {});
+    return { header, plain: "Authentication Enabled\n" };
+  });
+  add(
+    auth,
+    terminal,
+    ["disable", "disable authentication", "auth disable --user root:secret"],
+    async ({ client }, calls) => {
+      const { header } = await client.call(calls.authDisable, {});
+      return { header, plain: "Authentication Disabled\n" };
+    },
+  );
+  add(
+    auth,
+    terminal,
+    ["status", "show whether authentication is enabled", "auth status"],
+    async ({ client }, calls) => {
+      const { header, enabled, authRevision } = await client.call(calls.authStatus, {});
+      const plain = `Authentication Status: ${enabled}\nAuthRevision: ${authRevision}\n`;
+      return { header, plain, json: { enabled, authRevision } };
+    },
+  );
+}
+
+export function addUser(program: Command, terminal: Terminal): void {
+  const user = program.command("user");
+  example(user, "Manage users and their roles.", ["quorate user list"]);
+  add(user, terminal, ["list", "list all users", "user list"], async ({ client }, calls) => {
+    const { header, users } = await client.call(calls.userList, {});
+    return { header, ...names("users", users) };
+  });
+  add(user, terminal, ["get <name>", "show a user's roles", "user get ann"], async ({ client }, calls, [name = ""]) => {
+    const { header, roles } = await client.call(calls.userGet, { name });
+    return { header, plain: `User: ${name}\nRoles: ${escapeControls(roles.join(" "))}\n`, json: { roles } };
+  });
+  add(
+    user,
+    terminal,
+    [
+      "add <name[:password]>",
+      "add a user; reads the password from standard input if omitted",
+      "user add ann < password",
+    ],
+    async ({ client }, calls, [given = ""], { noPassword }) => {
+      if (noPassword === true && given.includes(":"))
+        warn(terminal, "with --no-password, the colon and the text after it are part of the username");
+      const { name, password } = noPassword === true ? { name: given, password: "" } : await login(given, terminal);
+      const options = { noPassword: noPassword === true };
+      const { header } = await client.call(calls.userAdd, { name, password, options });
+      return { header, plain: `User ${name} created\n` };
+    },
+  ).addOption(noPasswordOption());
+  add(
+    user,
+    terminal,
+    ["passwd <name[:password]>", "change a user's password and invalidate their tokens", "user passwd ann < password"],
+    async ({ client }, calls, [given = ""]) => {
+      const { header } = await client.call(calls.userChangePassword, await login(given, terminal));
+      return { header, plain: "Password updated\n" };
+    },
+  );
+  add(user, terminal, ["delete <name>", "delete a user", "user delete ann"], async ({ client }, calls, [name = ""]) => {
+    const { header } = await client.call(calls.userDelete, { name });
+    return { header, plain: `User ${name} deleted\n` };
+  });
+  add(
+    user,
+    terminal,
+    ["grant-role <name> <role>", "grant a role to a user", "user grant-role ann readers"],
+    async ({ client }, calls, [name = "", role = ""]) => {
+      const { header } = await client.call(calls.userGrantRole, { user: name, role });
+      return { header, plain: `Role ${role} is granted to user ${name}\n` };
+    },
+  );
+  add(
+    user,
+    terminal,
+    ["revoke-role <name> <role>", "revoke a role from a user", "user revoke-role ann readers"],
+    async ({ client }, calls, [name = "", role = ""]) => {
+      const { header } = await client.call(calls.userRevokeRole, { name, role });
+      return { header, plain: `Role ${role} is revoked from user ${name}\n` };
+    },
+  );
+}
+
+/** Commander would treat it as the negation of the caller's `--password`, and keep only the later of the two. */
+function noPasswordOption(): Option {
+  const option = new Option("--no-password", "create a user that cannot log in with a password");
+  option.negate = false;
+  return option;
+}
+
+export function addRole(program: Command, terminal: Terminal): void {
+  const role = program.command("role");
+  example(role, "Manage roles and their permissions on keys.", ["quorate role list"]);
+  add(role, terminal, ["list", "list all roles", "role list"], async ({ client }, calls) => {
+    const { header, roles } = await client.call(calls.roleList, {});
+    return { header, ...names("roles", roles) };
+  });
+  add(
+    role,
+    terminal,
+    ["get <role>", "show a role's permissions", "role get readers"],
+    async ({ client }, calls, [name = ""]) => {
+      const { header, perm } = await client.call(calls.roleGet, { role: name });
+      const ranges = (type: Type): string =>
+        perm
+          .filter(({ permType }) => permType === type || permType === Type.READWRITE)
+          .map(({ key, rangeEnd }) => `\t${shownRange(byteString(key), byteString(rangeEnd))}\n`)
+          .join("");
+      const plain = `Role ${name}\nKV Read:\n${ranges(Type.READ)}KV Write:\n${ranges(Type.WRITE)}`;
+      return {
+        header,
+        plain,
+        json: { perm: perm.map(permissionJson) },
+      };
+    },
+  );
+  add(
+    role,
+    terminal,
+    ["add <role>", "add a role with no permissions", "role add readers"],
+    async ({ client }, calls, [name = ""]) => {
+      const { header } = await client.call(calls.roleAdd, { name });
+      return { header, plain: `Role ${name} created\n` };
+    },
+  );
+  add(
+    role,
+    terminal,
+    ["delete <role>", "delete a role", "role delete readers"],
+    async ({ client }, calls, [name = ""]) => {
+      const { header } = await client.call(calls.roleDelete, { role: name });
+      return { header, plain: `Role ${name} deleted\n` };
+    },
+  );
+  const withRange = (command: Command): Command =>
+    command
+      .option("--prefix", "match all keys with <key> as a prefix")
+      .option("--from-key", "match all keys greater than or equal to <key>, in byte order");
+  withRange(
+    add(
+      role,
+      terminal,
+      [
+        "grant-permission <role> <read|write|readwrite> <key> [range_end]",
+        "grant a role access to a key or range",
+        "role grant-permission readers read config/ --prefix",
+      ],
+      async ({ client }, calls, [name = "", access = "", ...keys], options) => {
+        const permType = { read: Type.READ, write: Type.WRITE, readwrite: Type.READWRITE }[access];
+        if (typeof permType !== "number")
+          throw usageError(`${JSON.stringify(access)} is not a permission: use read, write or readwrite`);
+        const range = rangeOf(keys, options);
+        const { header } = await client.call(calls.roleGrantPermission, { name, perm: { permType, ...range } });
+        // A grant replaces the previous one on its range, which may have allowed more.
+        if (keys[0] === "")
+          await client.call(calls.roleRevokePermission, { role: name, ...withEmptyKey(range) }).catch(nullIfNotGranted);
+        return { header, plain: `Role ${name} updated\n` };
+      },
+    ),
+  );
+  withRange(
+    add(
+      role,
+      terminal,
+      [
+        "revoke-permission <role> <key> [range_end]",
+        "revoke a permission; the key or range must match the grant",
+        "role revoke-permission readers config/ --prefix",
+      ],
+      async ({ client }, calls, [name = "", ...keys], options) => {
+        const revoke = (one: PermissionRange): Promise<Pick<Said, "header">> =>
+          client.call(calls.roleRevokePermission, { role: name, ...one });
+        const range = rangeOf(keys, options);
+        const legacy = keys[0] === "" ? await revoke(withEmptyKey(range)).catch(nullIfNotGranted) : null;
+        const { header } =
+          legacy === null ? await revoke(range) : ((await revoke(range).catch(nullIfNotGranted)) ?? legacy);
+        return { header, plain: `Role ${name} updated\n` };
+      },
+    ),
+  );
+}
+
+function names(what: string, list: readonly string[]): Pick<Said, "plain" | "rows" | "json"> {
+  const shown = list.map((name) => escapeControls(name));
+  return {
+    plain: shown.map((name) => `${name}\n`).join(""),
+    rows: shown.map((name) => [name]),
+    json: { [what]: list },
+  };
+}
+
+/** `ann:secret`, or the password on standard input, where other users of the machine cannot see it. */
+async function login(given: string, terminal: Terminal): Promise<{ readonly name: string; readonly password: string }> {
+  const colon = given.indexOf(":");
+  if (colon >= 0) return { name: given.slice(0, colon), password: given.slice(colon + 1) };
+  const password = await readPassword(terminal, `Password of ${given}: `);
+  if (password === "")
+    throw usageError(`${given} has no password: use name:password, or pass the password on standard input`);
+  return { name: given, password };
+}
+
+type PermissionRange = Pick<Permission, "key" | "rangeEnd">;
+
+/** Like etcdctl, sends an empty key as "\0", the lowest key: etcd 3.7 rejects an empty one. */
+function rangeOf([key = "", end]: readonly string[], options: Readonly<Record<string, unknown>>): PermissionRange {
+  const range = keyRange(byteStringOfText(key), end === undefined ? undefined : byteStringOfText(end), options);
+  return { key: bytesOf(range.key === "" ? "\0" : range.key), rangeEnd: bytesOf(range.rangeEnd) };
+}
+
+/** The same range as earlier releases stored it. Servers treat it as a separate grant. */
+function withEmptyKey({ rangeEnd }: PermissionRange): PermissionRange {
+  return { key: new Uint8Array(0), rangeEnd };
+}
+
+function nullIfNotGranted(error: unknown): null {
+  if (hasCode(error, "PERMISSION_NOT_GRANTED")) return null;
+  throw error;
+}
+
+function permissionJson({ permType, key, rangeEnd }: Permission): JsonObject {
+  return { permType, key: Buffer.from(key).toString("base64"), range_end: Buffer.from(rangeEnd).toString("base64") };
+}
+
+function shownRange(key: string, end: string): string {
+  const from = printable(key);
+  if (end === "") return from;
+  if (end === "\0") return `[${from}, <open ended>`;
+  return `[${from}, ${printable(end)})${prefixEnd(key) === end ? ` (prefix ${from})` : ""}`;
+}

@@ -1,0 +1,167 @@
+/**
+ * `worker`: runs the handlers of a file until SIGTERM or Ctrl-C, and then lets those at work end.
+ *
+ *     load ─▶ start a worker for each type ─▶ (SIGTERM) take no more ─▶ all have ended, or --drain-timeout: to others ─▶ 0
+ */
+import type { Command } from "commander";
+import type { Quorate } from "../../client/api/quorate.ts";
+import type { TaskHandlers, TaskWork, WorkerModule } from "../../client/api/worker-module.ts";
+import { hasCode } from "../../client/context/operation-context.ts";
+import type { TaskFailed } from "../../client/work/tasks/events.ts";
+import { toTaskError } from "../../client/work/tasks/task-error.ts";
+import type { TaskWorker } from "../../client/work/tasks/task-worker.ts";
+import { stayAlive } from "../../shared/node/hold-process.ts";
+import { addClientOptions, withQuorate } from "../client-options.ts";
+import { formatDuration } from "../duration.ts";
+import { usageError } from "../failure.ts";
+import { LiveLine } from "../format/progress-line.ts";
+import { durationOption, wholeNumber } from "../parse-arguments.ts";
+import { Interrupt } from "../run-under-lock/interrupt.ts";
+import type { Terminal } from "../terminal.ts";
+import { defaultExportOf } from "../user-module.ts";
+import { example } from "./help.ts";
+import { errorLines } from "./task-details.ts";
+import { jsonText, safe } from "./work-arguments.ts";
+
+interface WorkerWords {
+  readonly concurrency?: number;
+  readonly drainTimeout: number;
+  readonly ttl: number;
+  readonly schedules?: boolean;
+}
+
+/** On a screen; elsewhere only the sums at the end are told. */
+const SHOWN_EVERY_MS = 200;
+
+export function addWorker(program: Command, terminal: Terminal): void {
+  const command = program
+    .command("worker")
+    .argument("<file>", "JavaScript or TypeScript module whose default export maps task types to handlers")
+    .option(
+      "--concurrency <number>",
+      "maximum concurrent tasks per type (default: the module's setting, or 1)",
+      wholeNumber(1),
+    )
+    .addOption(durationOption("--drain-timeout <duration>", "time for running tasks to finish on shutdown", "30s"))
+    .addOption(
+      durationOption(
+        "--ttl <duration>",
+        "lease TTL: how long until other workers take over its tasks if this process dies",
+        "10s",
+        1_000,
+      ),
+    )
+    .option("--schedules", "also run the scheduler, which submits scheduled tasks");
+  example(
+    command,
+    "Process tasks with the handlers in a file. Failed attempts are logged to standard error. On SIGTERM or Ctrl-C, the worker stops taking tasks and waits for the running ones. Tasks that exceed --drain-timeout are returned to the queue.",
+    ["quorate worker handlers.ts --concurrency 8", "quorate worker handlers.js --schedules"],
+  );
+  addClientOptions(command).action(async (file: string, words: WorkerWords) => {
+    using interrupt = new Interrupt();
+    const { signal } = interrupt;
+    const module = (await defaultExportOf(file, "an object that maps task types to handlers")) as WorkerModule;
+    await withQuorate(terminal, command, { ttlMs: words.ttl, signal }, async ({ q }) => {
+      const handlers = typeof module === "function" ? await module(q) : module;
+      const workers = startAll(q, checked(handlers, file), words.concurrency);
+      const stop = new AbortController();
+      const scheduling = words.schedules === true ? q.schedules.run({ signal: stop.signal }) : null;
+      const failed = Promise.race([...workers.values()].map(async ({ ended }) => ended));
+      terminal.out(`working on ${[...workers.keys()].join(", ")}\n`);
+      using line = new LiveLine(terminal);
+      for (const worker of workers.values()) {
+        worker.on("failed", (failure) => {
+          line[Symbol.dispose]();
+          terminal.err(failureText(failure));
+        });
+      }
+      const timer = line.isLive ? setInterval(() => line.show(countsOf(workers, "running")), SHOWN_EVERY_MS) : null;
+      try {
+        await stayAlive(Promise.race([interrupted(signal), failed, ...(scheduling === null ? [] : [scheduling])]));
+      } finally {
+        if (timer !== null) clearInterval(timer);
+        line[Symbol.dispose]();
+        stop.abort();
+      }
+      await scheduling;
+      await drainAll(workers, words.drainTimeout, terminal);
+      terminal.out(`${countsOf(workers, "ended")}\n`);
+    });
+  });
+}
+
+function failureText({ type, id, attempt, reason, error, willRetry }: TaskFailed): string {
+  const heading = `${safe(type)} ${safe(id)}: attempt ${attempt} failed, ${willRetry ? "will retry" : "giving up"}`;
+  return `${[heading, ...errorLines(toTaskError(error ?? reason))].join("\n  ")}\n`;
+}
+
+function checked(handlers: TaskHandlers, file: string): ReadonlyMap<string, TaskWork> {
+  const all = typeof handlers === "object" && handlers !== null ? Object.entries(handlers) : [];
+  if (all.length === 0) throw usageError(`${file} exports no handlers: add at least one, keyed by task type`);
+  return new Map(
+    all.map(([type, one]) => {
+      const work = typeof one === "function" ? { handler: one } : one;
+      if (typeof work?.handler !== "function") {
+        throw usageError(
+          `${file} exports ${jsonText(one)} for task type ${type}: expected a function or { handler, … }`,
+        );
+      }
+      return [type, work];
+    }),
+  );
+}
+
+function startAll(
+  q: Quorate,
+  handlers: ReadonlyMap<string, TaskWork>,
+  concurrency: number | undefined,
+): ReadonlyMap<string, TaskWorker> {
+  const definitions = [...handlers].map(([type, { handler, capacity, ...options }]) => {
+    const started = { capacity: concurrency ?? capacity ?? 1 };
+    return { type, started, definition: q.tasks.define(type, handler, options) };
+  });
+  // All or none: a type that cannot be defined is told before any task is taken.
+  return new Map(definitions.map(({ type, definition, started }) => [type, definition.start(started)]));
+}
+
+function interrupted(signal: AbortSignal): Promise<void> {
+  return new Promise((done) => {
+    if (signal.aborted) done();
+    else signal.addEventListener("abort", () => done(), { once: true });
+  });
+}
+
+async function drainAll(
+  workers: ReadonlyMap<string, TaskWorker>,
+  timeoutMs: number,
+  terminal: Terminal,
+): Promise<void> {
+  const drained = [...workers].map(async ([type, worker]) => {
+    const left = worker.running.length;
+    if (left > 0) terminal.err(`${type}: waiting for ${left} running task(s) to finish\n`);
+    try {
+      await worker.drain({ timeoutMs });
+    } catch (error) {
+      if (!hasCode(error, "TIMEOUT")) throw error;
+      terminal.err(
+        `${type}: ${worker.running.length} task(s) did not finish within ${formatDuration(timeoutMs)}: returning them to the queue\n`,
+      );
+      // Aborted by now: they are given back, which needs the store for a moment more.
+      await Promise.race([worker.ended, new Promise((done) => setTimeout(done, GIVE_BACK_MS))]);
+    }
+  });
+  await stayAlive(Promise.all(drained));
+}
+
+const GIVE_BACK_MS = 2_000;
+
+function countsOf(workers: ReadonlyMap<string, TaskWorker>, when: "running" | "ended"): string {
+  return [...workers]
+    .map(([type, { running, counts }]) => {
+      const { done, failed, retried } = counts;
+      const more = [...(failed > 0 ? [`${failed} failed`] : []), ...(retried > 0 ? [`${retried} tried again`] : [])];
+      const now = when === "running" ? [`${running.length} running`] : [];
+      return `${type}: ${[...now, `${done} done`, ...more].join(", ")}`;
+    })
+    .join("; ");
+}

@@ -1,0 +1,144 @@
+/** What `lock`, `semaphore` and `elect` have in common: get something, hold it for a command or until Ctrl-C, release it. */
+import type { Command } from "commander";
+import type { CallOptions } from "../../client/connection/store.ts";
+import { hasCode } from "../../client/context/operation-context.ts";
+import type { HeldLock } from "../../client/coordination/interfaces.ts";
+import { stayAlive } from "../../shared/node/hold-process.ts";
+import { type Connector, type LibraryContext, type Surroundings } from "../client-options.ts";
+import { formatDuration } from "../duration.ts";
+import { ExitCode, ExitWith, exitCodeOfSignal, oneLine, usageError } from "../failure.ts";
+import { hexId, table } from "../format/table.ts";
+import type { Terminal } from "../terminal.ts";
+import { graceOf, type HoldOptions } from "./hold-options.ts";
+import { Interrupt } from "./interrupt.ts";
+import { type Ownership, ownershipOf } from "./ownership.ts";
+import { runWhileHeld } from "./run-while-held.ts";
+
+export interface Holding<Q, H extends HeldLock> {
+  /** As it stands on the command line. */
+  readonly name: string;
+  readonly connect: Connector<Q>;
+  acquire(q: Q, call: CallOptions): Promise<H>;
+  /** Null: not free now. */
+  tryAcquire?(q: Q, call: CallOptions): Promise<H | null>;
+  /** Aborted when it shall be given up soon. */
+  asked?(hold: H): AbortSignal;
+}
+
+/** How long a release waits for a store that does not answer, ms. */
+const RELEASE_TIMEOUT_MS = 5_000;
+
+/**
+ * @param words the command to run and its arguments; none: hold it until Ctrl-C
+ * @throws ExitWith always: the exit code of the command, or of what went wrong
+ */
+export async function holdAndRun<Q, H extends HeldLock>(
+  terminal: Terminal,
+  command: Command,
+  words: readonly string[],
+  options: HoldOptions,
+  holding: Holding<Q, H>,
+): Promise<never> {
+  const graceMs = graceOf(options);
+  if (words.length > 0 && process.platform === "win32") {
+    throw usageError("running a command is not supported on Windows, which has no POSIX process groups");
+  }
+  using interrupt = new Interrupt();
+  const from = performance.now();
+  try {
+    await holding.connect(terminal, command, { ttlMs: options.ttl, signal: interrupt.signal }, async (context) => {
+      const hold = await acquire(context, options, holding, interrupt.signal);
+      try {
+        interrupt.signal.throwIfAborted();
+        const ownership = ownershipOf(holding.name, hold);
+        const [file, ...args] = words;
+        if (file === undefined) return await holdUntil(interrupt, ownership, context);
+        const asked = holding.asked?.(hold);
+        const env = { ...terminal.env, ...variables(ownership) };
+        const note = (line: string): void => terminal.err(`${line}\n`);
+        const code = await runWhileHeld(ownership, [file, ...args], {
+          env,
+          // A backend may grant less than --ttl. The full grace period would then start before the first renewal.
+          graceMs: graceMs * Math.min(1, ownership.lease.ttlMs / options.ttl),
+          note,
+          ...(asked === undefined ? {} : { asked }),
+        });
+        throw new ExitWith(code);
+      } finally {
+        await release(hold, terminal);
+      }
+    });
+  } catch (error) {
+    if (error instanceof ExitWith) throw error;
+    if (interrupt.first !== null) throw new ExitWith(exitCodeOfSignal(interrupt.first));
+    if (hasCode(error, "USAGE")) throw error;
+    if (isTooLate(error, options, from)) throw notInTime(holding.name, options);
+    throw new ExitWith(ExitCode.unavailable, `Error: ${oneLine(error)}`);
+  }
+  throw new ExitWith(ExitCode.ok);
+}
+
+async function acquire<Q, H extends HeldLock>(
+  { q }: LibraryContext<Q>,
+  options: HoldOptions,
+  holding: Holding<Q, H>,
+  signal: AbortSignal,
+): Promise<H> {
+  const { timeout } = options;
+  if (timeout !== 0)
+    return await holding.acquire(q, { signal, ...(timeout === undefined ? {} : { timeoutMs: timeout }) });
+  const hold = await holding.tryAcquire?.(q, { signal });
+  if (hold === undefined) throw usageError("--timeout 0 is not supported by this command: use a positive duration");
+  if (hold === null) throw notInTime(holding.name, options);
+  return hold;
+}
+
+/** A call within it may have been out of time, too: only the whole counts. */
+function isTooLate(error: unknown, { timeout }: HoldOptions, from: number): boolean {
+  return hasCode(error, "TIMEOUT") && timeout !== undefined && performance.now() - from >= timeout;
+}
+
+function notInTime(name: string, { timeout = 0 }: HoldOptions): ExitWith {
+  const why = timeout === 0 ? "is held by another client" : `was not acquired within ${formatDuration(timeout)}`;
+  return new ExitWith(ExitCode.notInTime, `quorate: ${JSON.stringify(name)} ${why}`);
+}
+
+/** Prints what is held, and waits for Ctrl-C. @throws ExitWith if it is lost before */
+async function holdUntil(interrupt: Interrupt, ownership: Ownership, { print }: Surroundings): Promise<void> {
+  const { hold, name, key, leaseId, onEviction } = ownership;
+  const { fence } = hold;
+  print({
+    plain: () => `${fence}\n`,
+    table: () => table(["NAME", "FENCE", "LEASE", "KEY"], [[name, String(fence), hexId(leaseId), key]]),
+    json: () => ({ name, fence, lease: leaseId, key }),
+  });
+  const { promise, resolve } = Promise.withResolvers<string | null>();
+  const over = new AbortController();
+  interrupt.signal.addEventListener("abort", () => resolve(null), { once: true });
+  hold.signal.addEventListener("abort", () => resolve(oneLine(hold.signal.reason)), { once: true });
+  onEviction?.(over.signal, resolve);
+  // Neither signals nor leases hold a process.
+  const lost = await stayAlive(promise);
+  over.abort();
+  if (lost !== null) throw new ExitWith(ExitCode.lost, `quorate: ${lost}`);
+}
+
+function variables({ hold, name, key, leaseId }: Ownership): Readonly<Record<string, string>> {
+  return {
+    QUORATE_LOCK_NAME: name,
+    QUORATE_LOCK_KEY: key,
+    QUORATE_FENCE: String(hold.fence),
+    QUORATE_LEASE: hexId(leaseId),
+  };
+}
+
+async function release(hold: HeldLock, terminal: Terminal): Promise<void> {
+  if (!hold.held) return;
+  try {
+    await hold.release({ timeoutMs: RELEASE_TIMEOUT_MS });
+  } catch (error) {
+    terminal.err(
+      `quorate: could not release ${hold.what}, so it may be held until its lease expires: ${oneLine(error)}\n`,
+    );
+  }
+}

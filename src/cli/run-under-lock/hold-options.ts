@@ -1,0 +1,82 @@
+import { hostname } from "node:os";
+import type { Command } from "commander";
+import { backendsHelp, type Feature } from "../backends/table.ts";
+import { example } from "../commands/help.ts";
+import { formatDuration } from "../duration.ts";
+import { usageError } from "../failure.ts";
+import { duration, durationOption } from "../parse-arguments.ts";
+
+/** What the options of a verb that holds something say. */
+export interface HoldOptions {
+  /** How long others wait when this process dies, ms. */
+  readonly ttl: number;
+  /** How long to wait for it, ms; 0: only if it is free now. Undefined: as long as it takes. */
+  readonly timeout?: number;
+  /** From SIGTERM to SIGKILL when it is lost, ms. Undefined: a third of the time to live. */
+  readonly grace?: number;
+  readonly label: string;
+}
+
+export interface HoldHelp {
+  readonly feature: Feature;
+  readonly description: string;
+  readonly examples: readonly string[];
+  /** Of `--timeout`; default: what holds of all that can be tried. */
+  readonly wait?: string;
+}
+
+/** The options of verbs that hold something, maybe while they run a command, and what their help says about that. */
+export function addHoldOptions(command: Command, { feature, description, examples, wait = WAIT }: HoldHelp): Command {
+  command
+    .addOption(
+      durationOption("--ttl <duration>", "lease TTL: how long other clients wait if this process dies", "10s", 1_000),
+    )
+    .option("--timeout <duration>", `${wait} (default: no limit)`, duration(0))
+    .option(
+      "--grace <duration>",
+      "time between SIGTERM and SIGKILL, at most half of --ttl (default: a third of --ttl)",
+      duration(0),
+    )
+    .option("--label <text>", "label for this client in --list output", `${hostname()}:${process.pid}`);
+  return example(command, description, examples)
+    .addHelpText("after", backendsHelp(feature))
+    .addHelpText("after", holdHelp);
+}
+
+const WAIT = "maximum time to wait; 0 tries once without waiting";
+const holdHelp = `
+The command runs in its own process group, with QUORATE_FENCE (the fencing
+token), QUORATE_LOCK_NAME, QUORATE_LOCK_KEY and QUORATE_LEASE set. SIGINT,
+SIGTERM and SIGHUP are forwarded to it. Without a command, quorate prints the
+fencing token and keeps ownership until Ctrl-C.
+
+If the lease cannot be renewed, the group gets SIGTERM, then SIGKILL after
+--grace and before the lease expires. SIGKILL is sent even if quorate itself is
+stopped or killed. Processes still in the group when the command exits are
+terminated before the release. This does not cover processes that leave the
+group (daemons, setsid) or a suspended machine, so the protected resource should
+reject fencing tokens lower than the highest it has seen.
+
+The exit code is that of the command (128+N if signal N killed it), or:
+  2      invalid arguments
+  69     cluster unreachable or request rejected; the command was not run
+  74     ownership was lost, and the command was terminated
+  75     not acquired within --timeout; the command was not run
+  126    the command could not be executed
+  127    command not found
+  128+N  interrupted by signal N while waiting`;
+
+/**
+ * A part of the time to live, in which killed processes go: signals take their time on a busy machine. Between SIGKILL and
+ * the moment up to which it is held for certain.
+ */
+export const RESERVE_SHARE = 0.05;
+
+/** @throws QuorateError USAGE if the grace leaves no time to renew in */
+export function graceOf({ ttl, grace }: HoldOptions): number {
+  if (grace === undefined) return ttl / 3;
+  if (grace <= ttl / 2) return grace;
+  throw usageError(
+    `--grace ${formatDuration(grace)} is more than half of --ttl ${formatDuration(ttl)}: increase --ttl, or reduce --grace`,
+  );
+}

@@ -1,0 +1,43 @@
+/** What the CLI needs to know about a hold beyond `HeldLock`, for a cluster and for the other backends. */
+import type { Hold } from "../../client/coordination/hold.ts";
+import type { HeldLock } from "../../client/coordination/interfaces.ts";
+import type { BackendHold } from "../../client/drivers/hold.ts";
+import type { Clock } from "../../environment.ts";
+import { nodeClock } from "../../shared/node/clock.ts";
+import { textOf } from "../../shared/wire/byte-string.ts";
+import { evicted } from "./eviction.ts";
+
+export interface Ownership {
+  readonly hold: HeldLock;
+  /** As given on the command line. */
+  readonly name: string;
+  /** The key and lease ID on a cluster. On other backends, the name and 0. */
+  readonly key: string;
+  readonly leaseId: bigint;
+  readonly lease: BackendHold["lease"];
+  readonly clock: Clock;
+  /** Reports a deletion by another client that `hold.signal` would miss, until `signal` is aborted. */
+  readonly onEviction?: (signal: AbortSignal, report: (why: string) => void) => void;
+}
+
+export function ownershipOf(name: string, held: HeldLock): Ownership {
+  // Not `instanceof`, which would load both implementations.
+  const hold = held as Hold | BackendHold;
+  if (!("session" in hold)) return { hold, name, key: name, leaseId: 0n, lease: hold.lease, clock: nodeClock };
+  const { session } = hold;
+  return {
+    hold,
+    name,
+    key: textOf(hold.key),
+    leaseId: session.id,
+    lease: session,
+    clock: session.store.clock,
+    onEviction: (signal, report) => {
+      evicted(hold, signal).then(
+        () => report(`the key of ${hold.what} was deleted by another client`),
+        // If the store is closed or denies the watch, the lease alone decides.
+        () => undefined,
+      );
+    },
+  };
+}

@@ -1,0 +1,63 @@
+/** Which templates become which files, as the command line says it. */
+import { existsSync, realpathSync, statSync } from "node:fs";
+import { resolve } from "node:path";
+import { oneLine, usageError } from "../failure.ts";
+import { compileTemplate, readTemplate } from "./compile.ts";
+import { WORDS } from "./functions.ts";
+import type { Output } from "./renderer.ts";
+
+export interface Pair {
+  readonly source: string;
+  readonly destination: string;
+}
+
+/**
+ * `SOURCE DEST`, or `SOURCE:DEST` as often as wanted.
+ * @throws usageError
+ */
+export function pairsIn(words: readonly string[]): readonly Pair[] {
+  const [source = "", destination = "", ...more] = words;
+  const pairs =
+    words.length === 2 && more.length === 0 && !words.every((word) => word.includes(":"))
+      ? [{ source, destination }]
+      : words.map(pairIn);
+  const seen = new Set<string>();
+  for (const pair of pairs) {
+    const path = fileOf(pair.destination);
+    if (seen.has(path))
+      throw usageError(`${pair.destination} is the destination of two templates: use a separate file for each`);
+    if (fileOf(pair.source) === path)
+      throw usageError(`${pair.source} would overwrite itself: use a different destination`);
+    if (pairs.some((other) => fileOf(other.source) === path)) {
+      throw usageError(`${pair.destination} is a template and would be overwritten: use a different destination`);
+    }
+    seen.add(path);
+  }
+  return pairs;
+}
+
+/** Follows symbolic links, as writing the file does. */
+function fileOf(path: string): string {
+  return existsSync(path) && statSync(path).isFile() ? realpathSync(path) : resolve(path);
+}
+
+function pairIn(word: string): Pair {
+  const [source = "", destination = "", ...more] = word.split(":");
+  if (source === "" || destination === "" || more.length > 0) {
+    throw usageError(
+      `${JSON.stringify(word)} is not a source and destination: use SOURCE DEST, or one or more SOURCE:DEST`,
+    );
+  }
+  return { source, destination };
+}
+
+/** @throws usageError if a template cannot be read, or is none */
+export function outputsOf(pairs: readonly Pair[]): readonly Output[] {
+  return pairs.map(({ source, destination }) => {
+    try {
+      return { template: compileTemplate(source, readTemplate(source), WORDS), destination };
+    } catch (error) {
+      throw usageError(oneLine(error));
+    }
+  });
+}

@@ -1,0 +1,129 @@
+/** What templates can call: `services`, `key`, `keys`, `env`, and the functions of `escape.ts`. */
+import { isUtf8 } from "node:buffer";
+import { isIP } from "node:net";
+import type { Instance, InstanceFilter } from "../../client/discovery/registry/instance.ts";
+import { isUsableAddress, isWanted } from "../../client/discovery/registry/instance.ts";
+import { stateFilter } from "../../client/discovery/registry/option-rules.ts";
+import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
+import { describe } from "../../shared/arguments/describe.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import { bytesOf, textOf } from "../../shared/wire/byte-string.ts";
+import { usageError } from "../failure.ts";
+import type { Pair } from "./backend.ts";
+import { printed, type Vocabulary } from "./compile.ts";
+import { identifier, quoteHaproxy, quoteNginx } from "./escape.ts";
+import type { Sources } from "./sources.ts";
+
+/** An instance as templates see it. */
+export interface TemplateInstance extends Instance {
+  /** Address and port: `10.0.0.7:8080`, `[fd00::7]:8080`. */
+  readonly endpoint: string;
+}
+
+/** A key and its value, as texts. */
+export interface TemplateKey {
+  readonly key: string;
+  /** What is behind the prefix. */
+  readonly name: string;
+  readonly value: string;
+}
+
+/** Names of all that templates can call. */
+export const WORDS: readonly string[] = ["services", "key", "keys", "env", "identifier", "quoteNginx", "quoteHaproxy"];
+
+interface TemplateFilter extends InstanceFilter {
+  /** Skips instances whose host name does not resolve on this machine. */
+  readonly resolvable?: boolean;
+}
+
+const FILTER: Spec<TemplateFilter> = {
+  tags: is.listOf(is.text),
+  zone: is.text,
+  states: stateFilter,
+  resolvable: is.boolean,
+};
+
+/** Ends a rendering whose text would be of no use, because something is not known yet. */
+class NotKnownYet extends Error {}
+
+/**
+ * @param variables of the environment
+ * @param skipped receives a note for each instance that `services` leaves out because it would break the file
+ */
+export function vocabulary(
+  sources: Sources,
+  variables: Readonly<Record<string, string | undefined>>,
+  skipped: (line: string) => void,
+): Vocabulary {
+  return {
+    identifier: (value: unknown): string => identifier(printed(value)),
+    quoteNginx: (value: unknown): string => quoteNginx(printed(value)),
+    quoteHaproxy: (value: unknown): string => quoteHaproxy(printed(value)),
+    services: (name: unknown, options?: TemplateFilter): readonly TemplateInstance[] => {
+      const filter = checkOptions("services", options, FILTER);
+      return known(sources.instances(text("services", name))).flatMap((instance) => {
+        if (!isWanted(instance, filter)) return [];
+        const defect = defectOf(instance, filter, sources);
+        if (defect === null) return [{ ...instance, endpoint: endpointOf(instance) }];
+        skipped(`instance ${describe(instance.id)} of service ${describe(name)} is skipped: ${defect}`);
+        return [];
+      });
+    },
+    key: (name: unknown, otherwise?: string): string => {
+      const key = text("key", name);
+      const [found] = known(sources.key(key)).values();
+      if (found !== undefined) return valueText(found);
+      if (otherwise !== undefined) return otherwise;
+      throw usageError(`key ${JSON.stringify(key)} not found: create it, or pass a default, as in key(…, "…")`);
+    },
+    keys: (name: unknown): readonly TemplateKey[] => {
+      const prefix = text("keys", name);
+      return [...known(sources.prefix(prefix)).values()]
+        .map((kv) => ({ key: textOf(kv.key), kv }))
+        .sort((a, b) => (a.key < b.key ? -1 : 1))
+        .map(({ key, kv }) => ({
+          key,
+          name: key.slice(prefix.length),
+          // A binary value is an error only if the template uses it.
+          get value(): string {
+            return valueText(kv);
+          },
+        }));
+    },
+    env: (name: unknown, otherwise?: string): string => {
+      const found = variables[text("env", name)] ?? otherwise;
+      if (found !== undefined) return found;
+      throw usageError(`environment variable ${String(name)} is not set: set it, or pass a default, as in env(…, "…")`);
+    },
+  };
+}
+
+function defectOf({ id, address }: Instance, { resolvable }: TemplateFilter, sources: Sources): string | null {
+  // This also protects templates that print an ID in a comment without `identifier`.
+  if (/\p{Cc}/u.test(id)) return "its ID contains a control character; register it with another ID";
+  if (!isUsableAddress(address))
+    return `its address ${describe(address)} is not an IP address or host name; register it without port, brackets or zone index`;
+  // While a lookup is pending the rendered text is discarded, so all lookups can start at once.
+  if (resolvable === true && isIP(address) === 0 && sources.resolves(address) === false)
+    return `its host name ${describe(address)} does not resolve`;
+  return null;
+}
+
+function valueText({ key, value }: Pair): string {
+  if (isUtf8(bytesOf(value))) return textOf(value);
+  throw usageError(`the value of key ${describe(textOf(key))} is not valid UTF-8: store it as UTF-8 or base64`);
+}
+
+function known<T>(state: T | null): T {
+  if (state === null) throw new NotKnownYet("not known yet");
+  return state;
+}
+
+function text(word: string, name: unknown): string {
+  if (typeof name === "string") return name;
+  throw usageError(`${word}(${String(name)}): the argument must be a string, as in ${word}("…")`);
+}
+
+function endpointOf({ address, port }: Instance): string {
+  return `${address.includes(":") ? `[${address}]` : address}:${port}`;
+}

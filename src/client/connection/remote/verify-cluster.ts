@@ -1,0 +1,145 @@
+/**
+ * Checks the cluster behind a new connection before any request is sent over it.
+ *
+ * - At the start, all addresses are surveyed. Two cluster IDs close the store: clients that share the endpoint list would
+ *   otherwise choose different clusters and hold the same lock.
+ * - Later, a member of another cluster is refused while the store's own cluster exists. Once that is gone, the other
+ *   cluster is taken as its replacement, unless the two were seen working at the same time.
+ */
+import type { Clock } from "../../../environment.ts";
+import type { QuorateError } from "../../../errors.ts";
+import type { Channel, Dialler } from "../channel.ts";
+import { clusterMismatch } from "../cluster-change.ts";
+import { CheckedChannel } from "./checked-channel.ts";
+import type { ClusterIdentity } from "./cluster-identity.ts";
+import type { Credentials } from "./credentials.ts";
+import type { RemoteLimits } from "./options.ts";
+import { identify, type MemberReport, type SurveyOptions, survey } from "./probe-cluster-ids.ts";
+
+/** How long the first survey waits for the remaining addresses once a majority agrees, ms. */
+const STRAGGLER_MS = 50;
+
+export interface AdmissionOptions {
+  readonly diallers: readonly Dialler[];
+  readonly identity: ClusterIdentity;
+  readonly credentials: Credentials;
+  readonly clock: Clock;
+  readonly limits: RemoteLimits;
+  /** The endpoints mix clusters, and the store cannot tell which one is meant. */
+  readonly mixed: (error: QuorateError) => void;
+  /** Starts a linearizable read, which tells a lagging member from a restored cluster. */
+  readonly checkRevision: () => void;
+}
+
+export class Admission {
+  readonly #options: AdmissionOptions;
+  readonly #closing = new AbortController();
+  /** Clusters that had a leader while ours had one too, with the error that says so. */
+  readonly #foreign = new Map<bigint, QuorateError>();
+  #firstSurvey: Promise<void> | null = null;
+  /** The leader according to the first survey. */
+  #firstLeader: MemberReport | null = null;
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options;
+  }
+
+  /** `Dialler.dial` with the check. */
+  async dial(dialler: Dialler, signal: AbortSignal): Promise<Channel> {
+    const { identity, credentials, limits } = this.#options;
+    const channel = await dialler.dial(limits.dialTimeoutMs, signal);
+    try {
+      const ask = (): Promise<MemberReport | null> => identify(dialler, channel, this.#within(signal));
+      const report = this.#needsCheck(dialler) ? await ask() : null;
+      if (report !== null) {
+        if (identity.id === 0n) this.#firstSurvey ??= this.#surveyFirst(report, ask);
+        await this.#firstSurvey;
+        await this.#admit(report);
+      }
+      return new CheckedChannel(channel, identity, credentials, report !== null);
+    } catch (error) {
+      channel.close();
+      throw error;
+    }
+  }
+
+  /** Returns the address of the leader of `term` or a later term, or null if no endpoint reports that it leads. */
+  async findLeader(term: number): Promise<string | null> {
+    const { diallers, identity } = this.#options;
+    const leads = ({ clusterId, leaderInTerm = -1 }: MemberReport): boolean =>
+      clusterId === identity.id && leaderInTerm >= term;
+    if (this.#firstLeader !== null && leads(this.#firstLeader)) return this.#firstLeader.endpoint;
+    return (await survey(diallers, null, this.#within(this.#closing.signal))).find(leads)?.endpoint ?? null;
+  }
+
+  close(): void {
+    this.#closing.abort();
+  }
+
+  #needsCheck({ address, resolve }: Dialler): boolean {
+    const { diallers, identity } = this.#options;
+    if (address === undefined && resolve === undefined) return false;
+    // The first connection to the only address has nothing to be compared with.
+    return identity.id !== 0n || diallers.length > 1 || diallers[0]?.resolve !== undefined;
+  }
+
+  async #admit(report: MemberReport): Promise<void> {
+    const { identity, credentials, checkRevision } = this.#options;
+    if (identity.isOther(report.clusterId)) await this.#assertReplacement(report);
+    const isReconnection = identity.revision > 0;
+    // A member without a leader may be left over from before a restore.
+    identity.observe(report.clusterId, report.hasLeader ? report.revision : 0);
+    // With a user, the read also finds out whether the token has survived.
+    if (isReconnection && (report.revision < identity.revision || credentials.hasUser)) checkRevision();
+  }
+
+  /** Resolves when the store may start. Addresses that respond later are still compared. */
+  async #surveyFirst(first: MemberReport, askAgain: () => Promise<MemberReport | null>): Promise<void> {
+    const { diallers, clock, limits, mixed } = this.#options;
+    const { promise: enough, resolve } = Promise.withResolvers<void>();
+    const timers = [clock.after(limits.dialTimeoutMs / 2, resolve)];
+    let agreeing = 1;
+    if (first.leaderInTerm !== undefined) this.#firstLeader = first;
+    const complete = survey(diallers, first, this.#within(this.#closing.signal), async (report, addresses) => {
+      if (report.leaderInTerm !== undefined) this.#firstLeader = report;
+      const isOther =
+        report.clusterId !== first.clusterId ||
+        (report.memberId === first.memberId && isDuplicate(first, report, await askAgain()));
+      if (isOther) mixed(clusterMismatch([first, report]));
+      else if (++agreeing > addresses / 2) timers.push(clock.after(STRAGGLER_MS, resolve));
+    });
+    await Promise.race([complete, enough]);
+    for (const timer of timers) timer.cancel();
+  }
+
+  /** @throws QuorateError CLUSTER_MISMATCH unless the candidate's cluster has replaced ours */
+  async #assertReplacement(candidate: MemberReport): Promise<void> {
+    const { diallers, identity } = this.#options;
+    const refusal = this.#foreign.get(candidate.clusterId);
+    if (refusal !== undefined) throw refusal;
+    const reports = await survey(diallers, candidate, this.#within(this.#closing.signal));
+    const others = reports.filter(({ clusterId }) => clusterId !== candidate.clusterId);
+    const working = others.filter(({ hasLeader }) => hasLeader);
+    // Members without a leader may be holding an election. Only a minority of them counts as left over.
+    if (working.length === 0 && others.length < reports.length / 2) return;
+    const error = clusterMismatch(reports);
+    if (candidate.hasLeader && working.some(({ clusterId }) => clusterId === identity.id)) {
+      this.#foreign.set(candidate.clusterId, error);
+    }
+    throw error;
+  }
+
+  #within(signal: AbortSignal): SurveyOptions {
+    return { clock: this.#options.clock, timeoutMs: this.#options.limits.dialTimeoutMs, signal };
+  }
+}
+
+/**
+ * IDs are derived from the configuration, so servers that were each started with the defaults have equal IDs. One member
+ * with two addresses would report revisions that never decrease; `between` was requested between the other two reports.
+ */
+function isDuplicate(before: MemberReport, between: MemberReport, after: MemberReport | null): boolean {
+  return (
+    after?.memberId === between.memberId && (between.revision < before.revision || between.revision > after.revision)
+  );
+}

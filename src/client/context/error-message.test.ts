@@ -1,0 +1,25 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { messageOf, reasonOf } from "./error-message.ts";
+
+test("whatever is thrown has a reason that can be kept", () => {
+  const circular: { self?: unknown } = {};
+  circular.self = circular;
+  const cases: readonly (readonly [unknown, string])[] = [
+    [new TypeError("busy"), "TypeError: busy"],
+    ["busy", "busy"],
+    [undefined, "undefined"],
+    [Symbol("busy"), "Symbol(busy)"],
+    [{ status: 503 }, '{"status":503}'],
+    [Object.create(null), "{}"],
+    [circular, "a thrown object with no printable message"],
+    ["", "a thrown string with no printable message"],
+  ];
+  for (const [thrown, reason] of cases) assert.equal(reasonOf(thrown), reason);
+  assert.equal(messageOf(new TypeError("busy")), "busy");
+  assert.equal(messageOf(new AggregateError([new Error("no ::1"), new Error("no 127.0.0.1")])), "no ::1; no 127.0.0.1");
+  assert.equal(messageOf(new TypeError("")), "TypeError");
+  const long = reasonOf(new Error("x".repeat(2_000_000)));
+  assert.equal(long.length, 4_096);
+  assert.ok(long.startsWith("Error: xxx") && long.endsWith("x…"));
+});

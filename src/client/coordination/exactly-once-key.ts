@@ -1,0 +1,159 @@
+/**
+ * One key whose every change is made exactly once, also when the answer is lost: what counters and the like are made of.
+ *
+ *     <key>                         the value
+ *     <prefix>writer/<lease>        on the session's lease: the number of its last change, so that it is found out
+ *                                   whether that was made (`client/session/exactly-once-writer.ts`)
+ *
+ *     read ──▶ txn: still at that revision? ─▶ value, writer's number
+ *       ▲           │ no: somebody else was quicker
+ *       └───────────┘
+ *
+ * Promises: `change` is applied to the value as it was when it was changed, once; or the call is rejected with
+ * `OUTCOME_UNKNOWN`: only if the caller gives up before the answer is there, or the store cannot be reached for as long
+ * as the session lives. Any other error: nothing was changed.
+ */
+
+import type { ByteString, KeyValue, TxnRequest } from "../../shared/wire/kv.ts";
+import { Backoff } from "../connection/backoff.ts";
+import { clusterGeneration } from "../connection/cluster-change.ts";
+import type { CallOptions, ReadOptions } from "../connection/store.ts";
+import type { Wait } from "../context/operation-context.ts";
+import { comparison, getOp, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { clusterWait } from "../session/cluster-wait.ts";
+import type { Refused, Settled } from "../session/exactly-once-writer.ts";
+import type { Session, SessionSource } from "../session/session.ts";
+import { outcomeUnknown } from "./errors.ts";
+
+/** A value and the revision that made it; there is none (null) at revision 0. */
+export interface Version {
+  readonly value: ByteString | null;
+  readonly revision: number;
+}
+
+/** What a change makes of a value. */
+export interface Changed<T> {
+  readonly value: ByteString;
+  readonly result: T;
+}
+
+/** From this attempt on somebody else is quicker each time: wait a little. */
+const CROWDED_FROM = 3;
+/** Short ones: who was quicker does not pause at all, so that one who pauses for long is never quick enough. */
+const SHORTEST_PAUSE_MS = 5;
+const LONGEST_PAUSE_MS = 50;
+
+export class Register {
+  readonly key: ByteString;
+  readonly #source: SessionSource;
+  readonly #prefix: ByteString;
+  readonly #what: string;
+  /** As it was seen last: what a change is tried on first. */
+  #seen: Version | null = null;
+  /** The cluster generation of `#seen`: a restored cluster may reuse its revision for another value. */
+  #seenIn = 0;
+
+  constructor(source: SessionSource, prefix: ByteString, name: ByteString, what: string) {
+    this.key = prefix + name;
+    this.#source = source;
+    this.#prefix = prefix;
+    this.#what = what;
+  }
+
+  async read(options?: ReadOptions): Promise<Version> {
+    const { kvs } = await this.#source.store.range(rangeRequest(this.key), options);
+    const version = versionOf(kvs[0]);
+    if (version.revision > (this.#remembered?.revision ?? -1)) this.#remember(version);
+    return version;
+  }
+
+  /**
+   * Makes one change. `change` may be asked more than once; what it throws for a value that is there now is what the call is
+   * rejected with.
+   */
+  async change<T>(change: (value: ByteString | null) => Changed<T>, options?: CallOptions): Promise<T> {
+    const { random } = this.#source.store;
+    using wait = clusterWait(this.#source.store, { ...options, what: this.#what });
+    const backoff = new Backoff(random, SHORTEST_PAUSE_MS, LONGEST_PAUSE_MS);
+    const remembered = this.#remembered;
+    let version = remembered ?? (await this.#readWithin(wait));
+    for (let attempt = 1; ; attempt++) {
+      let changed: Changed<T>;
+      try {
+        changed = change(version.value);
+      } catch (error) {
+        // What it is no longer is no reason to refuse.
+        if (version !== remembered) throw error;
+        version = await this.#readWithin(wait);
+        continue;
+      }
+      const { value, result } = changed;
+      const settled = await this.#swap(version.revision, value, wait);
+      if (settled.applied) {
+        this.#remember({ value, revision: settled.revision });
+        return result;
+      }
+      if (attempt < CROWDED_FROM) {
+        version = versionOf(rangeAt(settled.responses, 0).kvs[0]);
+      } else {
+        // What is seen before a sleep is old after it: who slept so would always be too late.
+        await wait.sleep(backoff.next());
+        version = await this.#readWithin(wait);
+      }
+    }
+  }
+
+  /** Sets the value if it is of this revision still. Returns the new revision, or null. */
+  async compareAndSet(revision: number, value: ByteString, options?: CallOptions): Promise<number | null> {
+    using wait = clusterWait(this.#source.store, { ...options, what: this.#what });
+    const settled = await this.#swap(revision, value, wait);
+    return settled.applied ? settled.revision : null;
+  }
+
+  get #remembered(): Version | null {
+    return this.#seenIn === clusterGeneration(this.#source.store) ? this.#seen : null;
+  }
+
+  #remember(version: Version): void {
+    this.#seen = version;
+    this.#seenIn = clusterGeneration(this.#source.store);
+  }
+
+  #readWithin(wait: Wait): Promise<Version> {
+    return wait.for(this.read(wait.call()));
+  }
+
+  async #swap(revision: number, value: ByteString, wait: Wait): Promise<Settled> {
+    const generation = clusterGeneration(this.#source.store);
+    for (;;) {
+      const session = await this.#source.current(wait.call());
+      // Opening a session may reveal a restored cluster. The comparison must then fail, so that the value is read again.
+      const modRevision = generation === clusterGeneration(this.#source.store) ? revision : Number.MAX_SAFE_INTEGER;
+      const request = {
+        compare: [comparison(this.key, { modRevision })],
+        success: [putOp(this.key, value)],
+        failure: [getOp(this.key)],
+      };
+      const settled = await this.#attempt(session, request, wait);
+      if (!("refused" in settled)) return settled;
+      // A machine that was suspended finds its lease gone: nothing was changed, and there is another session.
+      if (!this.#source.replaces) throw settled.refused;
+    }
+  }
+
+  async #attempt(session: Session, request: TxnRequest, wait: Wait): Promise<Settled | Refused> {
+    wait.check();
+    const mark = { key: `${this.#prefix}writer/${session.id.toString(16)}`, value: `${session.nextNumber()}` };
+    try {
+      return await wait.for(session.writes.attempt(request, mark, wait));
+    } catch (error) {
+      // Its time may be over without a timer having told of it, while the transaction is under way.
+      if (wait.over || !session.check()) throw outcomeUnknown(this.#what, error);
+      throw error;
+    }
+  }
+}
+
+function versionOf(kv: KeyValue | undefined): Version {
+  return kv === undefined ? { value: null, revision: 0 } : { value: kv.value, revision: kv.modRevision };
+}

@@ -1,0 +1,62 @@
+/**
+ * How long a task may wait until it is begun: a key on a lease, that is gone when the time is over. So the store counts the
+ * time, and no two programs' clocks are compared.
+ *
+ * Tasks that may wait as long share a lease, which is used for a quarter of that time.
+ */
+
+import { period } from "../../../shared/arguments/times.ts";
+import { isResponseLost, noSpaceOf } from "../../connection/no-space.ts";
+import type { CallOptions, Store } from "../../connection/store.ts";
+import { hasCode } from "../../context/operation-context.ts";
+import { isAbsent, putOp } from "../../kv/requests.ts";
+import { clusterWait } from "../../session/cluster-wait.ts";
+import { TtlLeases } from "../../session/ttl-leases.ts";
+import { encodeJson, type TaskKeys } from "./record.ts";
+
+/** Programs give few different times; of more than these no lease is shared. */
+const MOST_SHARED = 64;
+/** A write is under way for a while. */
+const MARGIN_MS = 1_000;
+
+export class Tickets {
+  readonly #store: Store;
+  readonly #keys: TaskKeys;
+  readonly #shelves = new Map<number, TtlLeases>();
+
+  constructor(store: Store, keys: TaskKeys) {
+    this.#store = store;
+    this.#keys = keys;
+  }
+
+  /** Before the task is submitted; of one that is there already, nothing changes. */
+  async open(id: string, ms: number, options: CallOptions): Promise<void> {
+    period(ms, "tasks.submit", "queueMs plus delayMs");
+    const store = this.#store;
+    using wait = clusterWait(store, options);
+    const ticket = this.#keys.ticket(id);
+    for (;;) {
+      const lease = await this.#shelf(ms).lease(wait);
+      const request = {
+        // One that is there is of a submit that came to nothing: its time began before this one's.
+        compare: [isAbsent(this.#keys.record(id))],
+        success: [putOp(ticket, encodeJson(ms), lease)],
+        failure: [],
+      };
+      try {
+        await wait.for(store.txn(request, wait.call()));
+        return;
+      } catch (error) {
+        // Not in time: with another lease. One whose answer was lost is not put twice.
+        if (!(hasCode(error, "LEASE_NOT_FOUND") || isResponseLost(error)) || wait.over) throw noSpaceOf(error) ?? error;
+        this.#shelves.delete(ms);
+      }
+    }
+  }
+
+  #shelf(ms: number): TtlLeases {
+    const shelf = this.#shelves.get(ms) ?? new TtlLeases(this.#store, ms, MARGIN_MS);
+    if (this.#shelves.size < MOST_SHARED) this.#shelves.set(ms, shelf);
+    return shelf;
+  }
+}

@@ -1,0 +1,258 @@
+/**
+ * The step loop of Raft, Paxos and Zab: dispatches each input, checks the invariants, and collects the effects.
+ * It implements the contract in ../engine.ts. Elections and replication come from a `Protocol`.
+ */
+
+import type { MemberId } from "../../../environment.ts";
+import { GrpcStatus, InvariantViolation, QuorateError, unreachable } from "../../../errors.ts";
+import { DecodeError } from "../bytes.ts";
+import {
+  type Effects,
+  type Engine,
+  type Entry,
+  EntryKind,
+  type Input,
+  type SnapshotMeta,
+  type Status,
+} from "../engine.ts";
+import type { MembershipChange } from "../membership.ts";
+import { entryOverheadBytes } from "./entry-log.ts";
+import { name } from "./format-id.ts";
+import type { BaseBefore } from "./invariants.ts";
+import { onCompact, onTrim } from "./log-updates.ts";
+import { onAwaited, onWatchers } from "./pacing.ts";
+import { expireForwardedReads, forwardReads, onRead } from "./reads.ts";
+import { type ValidChange, validateChange } from "./reconfiguration.ts";
+import { type BaseLeadership, type EngineState, isOnlyVoter, leaderHint } from "./state.ts";
+import { EngineStatus } from "./status.ts";
+import { StatusWatch } from "./status-watch.ts";
+import { onTransfer } from "./transfer.ts";
+
+/** The slower peers may not have been sent the last applied entries yet. */
+const UNPACKED_ENTRIES = 8;
+
+/** What a protocol supplies, as functions over its state `S`, its leader state `L` and its pre-step values `B`. */
+export interface Protocol<S, L, B> {
+  onMessage(s: S, from: MemberId, bytes: Uint8Array): void;
+  /** `s.writes.durable` has advanced. */
+  onDurable(s: S): void;
+  /** Entries were dropped from memory. The peers drop theirs at about the same index. */
+  onTrimmed?(s: S): void;
+  onSnapshotReceived(s: S, from: MemberId, snapshot: SnapshotMeta): void;
+  onSnapshotSent(s: S, to: MemberId, index: number, ok: boolean): void;
+  onLinkLost(s: S, peer: MemberId): void;
+  onLinkUp(s: S, peer: MemberId): void;
+
+  /** A tick while `s.lead` is null. */
+  tickElection(s: S): void;
+  tickLeader(s: S, lead: L): void;
+  /** Replaces the first tick after the process was paused. */
+  afterGap(s: S): void;
+  resign(s: S, lead: L, why: string): void;
+
+  /** Assigns the next index to an entry of the leader's epoch. */
+  propose(s: S, lead: L, kind: EntryKind, data: Uint8Array): Entry;
+  proposeMembership(s: S, lead: L, change: ValidChange, context: Uint8Array): Entry;
+
+  /** Runs after every input, followed by the two invariant checks. */
+  drawConsequences(s: S, commitBefore: number): void;
+  checkBasic(s: S): void;
+  checkChange(before: B, s: S): void;
+
+  /** `effects()` calls one of these two, so that a batch of steps shares its messages. */
+  sendAcknowledgement(s: S): void;
+  sendAsLeader(s: S, lead: L): void;
+  /** The value of `Effects.wakeAt`. */
+  wakeTime(s: S): number | null;
+}
+
+const none: readonly Entry[] = [];
+
+/** Runs a state's constructor, and reports stored state that cannot be decoded as `CORRUPT`. */
+export function restoreState<S>(create: () => S): S {
+  try {
+    return create();
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error;
+    const message = `the stored engine state cannot be read: ${error.message}`;
+    throw new QuorateError("CORRUPT", GrpcStatus.dataLoss, message, { cause: error });
+  }
+}
+
+export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B extends BaseBefore> implements Engine {
+  readonly #protocol: Protocol<S, L, B>;
+  readonly #state: S;
+  readonly #before: B;
+  readonly #watch = new StatusWatch();
+  #status: EngineStatus | null = null;
+
+  constructor(protocol: Protocol<S, L, B>, state: S, before: B) {
+    this.#protocol = protocol;
+    this.#state = state;
+    this.#before = before;
+    protocol.checkBasic(state);
+    this.#watch.changed(state);
+  }
+
+  step(input: Input, now: number): void {
+    const s = this.#state;
+    if (now < s.now) throw new InvariantViolation(`time went from ${s.now} back to ${now}`);
+    s.now = now;
+    this.#status = null;
+    this.#before.remember(s);
+    this.#dispatch(input);
+    this.#protocol.drawConsequences(s, this.#before.commit);
+    this.#protocol.checkBasic(s);
+    this.#protocol.checkChange(this.#before, s);
+  }
+
+  effects(): Effects {
+    const s = this.#state;
+    if (s.lead === null) {
+      forwardReads(s);
+      this.#protocol.sendAcknowledgement(s);
+    } else {
+      this.#protocol.sendAsLeader(s, s.lead);
+    }
+    const write = s.writes.issue(s.log, () => s.encodeState(), s.now);
+    const committed = s.commit > s.emitted ? emitCommitted(s) : none;
+    this.#status = null;
+    return s.out.take({ write, committed, statusChanged: this.#watch.changed(s), wakeAt: this.#protocol.wakeTime(s) });
+  }
+
+  /** A view: read it before the next step. */
+  get status(): Status {
+    this.#status ??= new EngineStatus(this.#state);
+    return this.#status;
+  }
+
+  entryAt(index: number): Entry | null {
+    return this.#state.log.at(index);
+  }
+
+  #dispatch(input: Input): void {
+    const s = this.#state;
+    const protocol = this.#protocol;
+    switch (input.type) {
+      case "tick":
+        return this.#onTick();
+      case "message":
+        return protocol.onMessage(s, input.from, input.bytes);
+      case "propose":
+        return this.#onPropose(input.id, input.epoch, input.data);
+      case "reconfigure":
+        return this.#onReconfigure(input.id, input.change, input.context);
+      case "read":
+        return onRead(s, input.id);
+      case "awaited":
+        return onAwaited(s, input.peer, s.log.lastIndex);
+      case "watchers":
+        return onWatchers(s, input.peer, input.present);
+      case "transfer":
+        return onTransfer(s, input.id, input.to);
+      case "durable":
+        if (s.writes.complete(input.write)) protocol.onDurable(s);
+        return;
+      case "applied":
+        if (input.index > s.emitted)
+          throw new InvariantViolation(`applied ${input.index}, but only ${s.emitted} were given out`);
+        s.applied = Math.max(s.applied, input.index);
+        s.log.pack(Math.min(s.applied, s.writes.durableIndex) - UNPACKED_ENTRIES);
+        return;
+      case "compact":
+        return onCompact(s, input.snapshot, input.upTo);
+      case "trim":
+        if (onTrim(s, input.upTo)) protocol.onTrimmed?.(s);
+        return;
+      case "snapshotReceived":
+        return protocol.onSnapshotReceived(s, input.from, input.snapshot);
+      case "snapshotSent":
+        return protocol.onSnapshotSent(s, input.to, input.index, input.ok);
+      case "linkLost":
+        return protocol.onLinkLost(s, input.peer);
+      case "linkUp":
+        return protocol.onLinkUp(s, input.peer);
+      default:
+        return unreachable(input, "input");
+    }
+  }
+
+  #onTick(): void {
+    const s = this.#state;
+    const gap = s.now - s.lastTick;
+    s.lastTick = s.now;
+    // After a pause, messages may be waiting to be delivered, so skip the timeout checks. Never skip them twice in a
+    // row: on a machine where every tick is late, they would never run.
+    s.paused = gap > s.options.electionTimeoutMs / 2 && !s.paused;
+    if (s.paused) return this.#protocol.afterGap(s);
+    this.#checkDisk();
+    expireForwardedReads(s);
+    if (s.lead === null) this.#protocol.tickElection(s);
+    else this.#protocol.tickLeader(s, s.lead);
+  }
+
+  /** A member whose disk is stalled resigns if it leads, and does not campaign. */
+  #checkDisk(): void {
+    const s = this.#state;
+    const oldest = s.writes.oldestIssuedAt;
+    const age = oldest === null ? 0 : s.now - oldest;
+    const limit = s.options.diskStallMs;
+    if (!s.diskStalled && age > limit) {
+      s.diskStalled = true;
+      s.notice("warn", `the disk has not finished a write for ${Math.round(age)} ms (limit ${limit})`, { ageMs: age });
+      if (s.lead !== null && !isOnlyVoter(s)) this.#protocol.resign(s, s.lead, "its disk is stalled");
+    } else if (s.diskStalled && age <= limit / 2) {
+      s.diskStalled = false;
+      s.notice("info", "the disk has recovered", {});
+    }
+  }
+
+  /** Returns the leadership if this member can append an entry in `epoch`. Otherwise refuses request `id`. */
+  #admit(id: number, epoch: number): L | null {
+    const s = this.#state;
+    const { leading: lead, out } = s;
+    if (lead === null) {
+      out.refuse(id, "not leader", leaderHint(s));
+    } else if (epoch !== s.epoch) {
+      out.refuse(id, "stale epoch", `proposed for epoch ${epoch}, but this member leads epoch ${s.epoch}`);
+    } else if (lead.transfer !== null) {
+      out.refuse(id, "transferring leadership", `leadership is being transferred to ${name(lead.transfer.to)}`);
+    } else if (s.diskStalled) {
+      out.refuse(id, "disk stalled", "this member's disk is not responding");
+    } else {
+      return lead;
+    }
+    return null;
+  }
+
+  #onPropose(id: number, epoch: number, data: Uint8Array): void {
+    const s = this.#state;
+    const lead = this.#admit(id, epoch);
+    if (lead === null) return;
+    const { maxUncommittedBytes } = s.options;
+    if (lead.uncommittedBytes > 0 && lead.uncommittedBytes + data.length + entryOverheadBytes > maxUncommittedBytes) {
+      const detail = `${lead.uncommittedBytes} bytes are uncommitted, the limit is ${maxUncommittedBytes}`;
+      return s.out.refuse(id, "too many uncommitted bytes", detail);
+    }
+    const entry = this.#protocol.propose(s, lead, EntryKind.command, data);
+    s.out.accepted.push({ id, epoch: entry.epoch, index: entry.index });
+  }
+
+  #onReconfigure(id: number, change: MembershipChange, context: Uint8Array): void {
+    const s = this.#state;
+    const lead = this.#admit(id, s.epoch);
+    if (lead === null) return;
+    const valid = validateChange(s, lead, id, change);
+    if (valid === null) return;
+    const entry = this.#protocol.proposeMembership(s, lead, valid, context);
+    s.out.accepted.push({ id, epoch: entry.epoch, index: entry.index });
+  }
+}
+
+function emitCommitted(s: EngineState): readonly Entry[] {
+  const upTo = s.emittable;
+  if (upTo <= s.emitted) return none;
+  const entries = s.log.slice(s.emitted + 1, upTo);
+  s.emitted = upTo;
+  return entries;
+}

@@ -1,0 +1,88 @@
+/**
+ * Invariants of all protocols, checked after every step, in production too. A violation stops the member.
+ *
+ * `checkCommon` looks at one state, and `checkCommonChange` compares it with the previous one (after LogCabin's
+ * RaftConsensusInvariants). Their cost does not depend on the length of the log.
+ */
+
+import type { MemberId } from "../../../environment.ts";
+import { InvariantViolation } from "../../../errors.ts";
+import type { Role } from "../engine.ts";
+import { name } from "./format-id.ts";
+import type { EngineState } from "./state.ts";
+
+/** The values before a step. One instance is reused for all steps. */
+export class BaseBefore {
+  epoch = 0;
+  role: Role = "follower";
+  leader: MemberId = 0n;
+  commit = 0;
+  applied = 0;
+  emitted = 0;
+  snapshotIndex = 0;
+  durable = 0;
+  lastIndex = 0;
+
+  remember(s: EngineState): void {
+    this.epoch = s.epoch;
+    this.role = s.role;
+    this.leader = s.leader;
+    this.commit = s.commit;
+    this.applied = s.applied;
+    this.emitted = s.emitted;
+    this.snapshotIndex = s.snapshotIndex;
+    this.durable = s.writes.durable;
+    this.lastIndex = s.log.lastIndex;
+  }
+}
+
+/** Like `assert`, but formats the state only on failure. */
+export function must(condition: boolean, what: string, s: EngineState): void {
+  if (!condition) throw new InvariantViolation(`${what}: ${describe(s)}`);
+}
+
+function describe(s: EngineState): string {
+  const { log, writes } = s;
+  const peers = [...(s.lead?.progress.values() ?? [])].map((p) => `; ${name(p.id)} ${p.state} ${p.match}/${p.next}`);
+  return (
+    `${s.role} ${name(s.id)} in epoch ${s.epoch}, leader ${name(s.leader)}, ${s.describe()}, ` +
+    `log ${log.firstIndex} to ${log.lastIndex} (epoch ${log.lastEpoch}), durable ${writes.durableIndex}, ` +
+    `commit ${s.commit}, given out ${s.emitted}, applied ${s.applied}, snapshot ${s.snapshotIndex}, ` +
+    `membership of entry ${s.memberships.activeIndex}${peers.join("")}`
+  );
+}
+
+export function checkCommon(s: EngineState): void {
+  const { log, lead } = s;
+  const leads = s.role === "leader";
+  must(s.applied <= s.emitted, "applied is beyond what was given out", s);
+  must(s.emitted <= s.commit, "gave out more than is committed", s);
+  must(s.commit <= log.lastIndex, "commit is beyond the last entry", s);
+  must(log.base.index <= Math.max(s.snapshotIndex, s.applied), "entries are gone that were not applied", s);
+  must(s.snapshotIndex <= s.emitted, "the snapshot covers more than was given out", s);
+  must(log.lastEpoch <= s.epoch, "the last entry is of a later epoch than the member", s);
+  must(s.writes.durableIndex <= log.lastIndex, "an entry is durable that is not in the log", s);
+  must(s.memberships.activeIndex <= log.lastIndex, "the membership's entry is not in the log", s);
+  must(leads === (s.leader === s.id), "leading without believing so, or the reverse", s);
+  must(s.role !== "preCandidate" || s.leader === 0n, "a preCandidate still follows a leader", s);
+  if (lead === null) return;
+  must(lead.uncommittedBytes >= 0, "a negative number of bytes is uncommitted", s);
+  for (const p of lead.progress.values()) {
+    must(p.match < p.next, "a peer's match is not below its next", s);
+    must(p.next <= log.lastIndex + 1, "a peer's next is beyond the log", s);
+    must(p.id !== s.id, "a leader tracks itself as a peer", s);
+    must(p.inflightMessages <= s.options.maxInflightMessages, "a peer's window holds too many messages", s);
+  }
+}
+
+export function checkCommonChange(before: BaseBefore, s: EngineState): void {
+  must(s.epoch >= before.epoch, "the epoch went back", s);
+  must(s.commit >= before.commit, "commit went back", s);
+  must(s.applied >= before.applied, "applied went back", s);
+  must(s.emitted >= before.emitted, "what was given out went back", s);
+  must(s.snapshotIndex >= before.snapshotIndex, "the snapshot went back", s);
+  must(s.writes.durable >= before.durable, "the durable write went back", s);
+  if (s.epoch !== before.epoch) return;
+  must(before.leader === 0n || s.leader === 0n || s.leader === before.leader, "two leaders in one epoch", s);
+  must(before.role !== "leader" || s.log.lastIndex >= before.lastIndex, "a leader dropped entries", s);
+}

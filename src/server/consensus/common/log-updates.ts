@@ -1,0 +1,80 @@
+/** Appending, committing and compacting: updates to the log and to the indexes that follow it. */
+
+import type { MemberId } from "../../../environment.ts";
+import { InvariantViolation } from "../../../errors.ts";
+import type { Entry, EntryKind, SnapshotMeta } from "../engine.ts";
+import { sameMembership } from "../membership.ts";
+import { entryOverheadBytes } from "./entry-log.ts";
+import { name } from "./format-id.ts";
+import type { BaseLeadership, EngineState } from "./state.ts";
+
+/** Appends an entry of the leader's epoch. The next `effects()` sends and writes it. */
+export function appendOwn(s: EngineState, lead: BaseLeadership, kind: EntryKind, data: Uint8Array): Entry {
+  const entry: Entry = { epoch: s.epoch, index: s.log.lastIndex + 1, kind, data };
+  s.log.append(entry);
+  lead.uncommittedBytes += data.length + entryOverheadBytes;
+  return entry;
+}
+
+/** Commits everything up to `index`. The next `effects()` emits the entries. */
+export function advanceCommit(s: EngineState, index: number): void {
+  if (index <= s.commit) throw new InvariantViolation(`commit cannot go from ${s.commit} back to ${index}`);
+  if (index > s.log.lastIndex)
+    throw new InvariantViolation(`cannot commit ${index}: the log ends at ${s.log.lastIndex}`);
+  const lead = s.leading;
+  const before = s.commit;
+  s.commit = index;
+  if (lead === null) return;
+  lead.noticeAt ??= s.now + (s.options.commitNoticeMs ?? 0);
+  for (let at = before + 1; at <= index; at++) lead.uncommittedBytes -= entryBytes(s, at);
+}
+
+function entryBytes(s: EngineState, index: number): number {
+  const entry = s.log.at(index);
+  if (entry === null) throw new InvariantViolation(`entry ${index} is about to be committed but not in memory`);
+  return entry.data.length + entryOverheadBytes;
+}
+
+/** Replaces the log with a received snapshot. The caller restarts `s.writes`. */
+export function installSnapshot(s: EngineState, from: MemberId, snapshot: SnapshotMeta): void {
+  s.log.reset(snapshot);
+  s.memberships.reset(snapshot.membership, snapshot.index);
+  s.commit = snapshot.index;
+  s.emitted = snapshot.index;
+  s.applied = snapshot.index;
+  s.snapshotIndex = snapshot.index;
+  s.out.installSnapshot = snapshot;
+  s.notice("info", `installs a snapshot at index ${snapshot.index}`, { index: snapshot.index, from: name(from) });
+}
+
+/** Discards the entries up to `upTo`, which a durable snapshot covers. */
+export function onCompact(s: EngineState, snapshot: SnapshotMeta, upTo: number): void {
+  const { index } = snapshot;
+  if (index > s.emitted)
+    throw new InvariantViolation(
+      `a snapshot at ${index} covers entries that were never given out (up to ${s.emitted})`,
+    );
+  if (upTo > index) throw new InvariantViolation(`cannot forget entries up to ${upTo}: the snapshot covers ${index}`);
+  if (index <= s.snapshotIndex) return;
+  s.snapshotIndex = index;
+  // The log was trimmed further while the snapshot was being written.
+  if (index < s.log.base.index) return;
+  const epoch = s.log.epochAt(index);
+  if (epoch !== snapshot.epoch)
+    throw new InvariantViolation(`the snapshot at ${index} is of epoch ${snapshot.epoch}, the entry of ${epoch}`);
+  if (!sameMembership(s.memberships.at(index), snapshot.membership))
+    throw new InvariantViolation(`the snapshot at ${index} has a wrong membership`);
+  s.log.compact(upTo);
+  s.memberships.compact(s.log.base.index);
+}
+
+/**
+ * Drops applied entries from memory, and returns whether there were any. A peer that needs them gets a snapshot, which
+ * the replica takes on demand.
+ */
+export function onTrim(s: EngineState, upTo: number): boolean {
+  const before = s.log.base.index;
+  s.log.compact(Math.min(upTo, s.applied, s.writes.durableIndex));
+  s.memberships.compact(s.log.base.index);
+  return s.log.base.index > before;
+}

@@ -1,0 +1,74 @@
+/** A leader's view of its peers' health: restarts, lost data, stalled disks and check-quorum. */
+
+import type { MemberId } from "../../../environment.ts";
+import { name } from "./format-id.ts";
+import type { BaseProgress } from "./progress.ts";
+import type { BaseLeadership, EngineState } from "./state.ts";
+
+/**
+ * For Raft and Paxos: returns whether a response counts. A new incarnation in the current session means that the peer
+ * restarted, so its acknowledgements are discarded and a new session begins. An unknown incarnation in an older
+ * session is a delayed message from before a restart.
+ */
+export function admitResponse(
+  s: EngineState,
+  lead: BaseLeadership,
+  p: BaseProgress,
+  incarnation: number,
+  session: number,
+  untrusted: boolean,
+): boolean {
+  p.lastHeard = s.now;
+  if (incarnation !== p.incarnation) {
+    if (session !== p.session) return false;
+    if (p.incarnation !== 0) {
+      noteRestart(s, p);
+      return false;
+    }
+    p.incarnation = incarnation;
+  }
+  noteTrust(s, lead, p, untrusted);
+  return true;
+}
+
+export function noteRestart(s: EngineState, p: BaseProgress): void {
+  s.notice("info", `${name(p.id)} restarted: probing its log again`, { peer: name(p.id), match: p.match });
+  p.restarted();
+}
+
+/** Records whether the peer reports that it may have lost acknowledged entries. */
+export function noteTrust(s: EngineState, lead: BaseLeadership, p: BaseProgress, untrusted: boolean): void {
+  if (untrusted && p.recovery === null) {
+    p.recovery = { heartbeatRound: lead.heartbeatRound + 1, index: s.log.lastIndex };
+    s.notice("warn", `${name(p.id)} may have lost acknowledged entries: excluded from quorums until it catches up`, {
+      peer: name(p.id),
+      until: s.log.lastIndex,
+    });
+  } else if (!untrusted && p.untrusted) {
+    p.recovery = null;
+    s.notice("info", `${name(p.id)} has recovered and counts toward quorums again`, { peer: name(p.id) });
+  }
+  p.untrusted = untrusted;
+}
+
+/** Whether a quorum responded within the last election timeout. Untrusted peers do not count. */
+export function hearsQuorum(s: EngineState, lead: BaseLeadership): boolean {
+  return s.hasCommitQuorum((id) => id === s.id || isHeard(s, lead.progress.get(id)));
+}
+
+/**
+ * Whether another leader might make progress where this one cannot: too few of the peers it reaches can write, but the
+ * other members that are not known to be stalled could elect a leader and commit.
+ */
+export function blockedByStalledPeers(s: EngineState, lead: BaseLeadership): boolean {
+  if (s.log.lastIndex === s.commit) return false;
+  const stalls = (id: MemberId): boolean => lead.progress.get(id)?.stalled === true;
+  const writes = (id: MemberId): boolean => id === s.id || (isHeard(s, lead.progress.get(id)) && !stalls(id));
+  if (s.hasCommitQuorum(writes)) return false;
+  const others = (id: MemberId): boolean => id !== s.id && !stalls(id);
+  return s.hasElectionQuorum(others) && s.hasCommitQuorum(others);
+}
+
+function isHeard(s: EngineState, p: BaseProgress | undefined): boolean {
+  return p !== undefined && !p.untrusted && p.lastHeard >= s.now - s.options.electionTimeoutMs;
+}

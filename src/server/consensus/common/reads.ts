@@ -1,0 +1,158 @@
+/**
+ * Linearizable reads (Raft thesis §6.4): finds an index that covers every write acknowledged before the read arrived.
+ *
+ * That read index is the leader's commit index. It is valid once
+ * - the leader has committed an entry of its own epoch, and so knows all that its predecessors committed, and
+ * - it was still the leader after the read arrived: a commit quorum responds to a heartbeat round *started* after the
+ *   read, or the leader holds a lease. (ZooKeeper's `sync` omits this step, so a deposed leader can respond to it.)
+ * All reads of one batch of steps share a round. A follower forwards reads to its leader, with a deadline. Its
+ * request was sent after the reads arrived, so it counts as the follower's response: of three voters, no round is needed.
+ *
+ * Leases. A heartbeat response promises that its sender helps to elect no other member for p ms, even after a restart.
+ * If the heartbeat was sent at t on the leader's clock, the promise holds at least until t + p - drift on that clock.
+ * While a commit quorum's promises hold, no election can succeed, because every election quorum intersects it. The
+ * response echoes the *send* time (sofa-jraft#25), and each read checks the lease against the clock (tikv#964: slow
+ * ticks). Telling a peer to take over releases the promises, so it ends leases for the epoch (etcd-io/raft#99).
+ */
+
+import type { MemberId } from "../../../environment.ts";
+import { name } from "./format-id.ts";
+import { maxForwardedReads } from "./forwarded-reads.ts";
+import { maxPeerReads, type ReadAsker } from "./leader-reads.ts";
+import { onAwaited } from "./pacing.ts";
+import type { BaseProgress } from "./progress.ts";
+import type { BaseLeadership, EngineState } from "./state.ts";
+
+/** Handles a read requested on this member. */
+export function onRead(s: EngineState, id: number): void {
+  if (s.leading !== null) {
+    readAsLeader(s, s.leading, { from: "owner", id });
+  } else if (s.leader === 0n) {
+    s.out.refuse(id, "no leader", "no leader is known: retry after the election");
+  } else if (!s.forwardedReads.add(id)) {
+    s.out.refuse(id, "no leader", `${maxForwardedReads} reads are already waiting for the leader`);
+  }
+}
+
+function readAsLeader(s: EngineState, lead: BaseLeadership, asker: ReadAsker): void {
+  if (!s.settled) lead.reads.park(asker);
+  else if (leaseHolds(s, lead)) answer(s, asker, s.commit);
+  else lead.reads.add(asker);
+}
+
+/** Whether no other member can have become leader by now. */
+function leaseHolds(s: EngineState, lead: BaseLeadership): boolean {
+  if (!s.options.leaseReads || lead.leaseForfeited || lead.transfer !== null || s.diskStalled) return false;
+  return s.now < leaseUntil(s, lead);
+}
+
+function leaseUntil(s: EngineState, lead: BaseLeadership): number {
+  const until = s.commitQuorumReached((id) => {
+    if (id === s.id) return Number.POSITIVE_INFINITY;
+    const p = lead.progress.get(id);
+    return p === undefined || p.untrusted ? Number.NEGATIVE_INFINITY : p.promisedUntil;
+  });
+  return until - s.options.clockDriftMs;
+}
+
+/** The latest heartbeat round that a quorum has responded to. */
+export function confirmedRound(s: EngineState, lead: BaseLeadership): number {
+  return s.commitQuorumReached((id) => {
+    if (id === s.id) return lead.heartbeatRound;
+    const p = lead.progress.get(id);
+    return p === undefined || p.untrusted ? 0 : p.heartbeatRound;
+  });
+}
+
+/** Resumes the reads that waited for the leader's first commit. */
+export function releaseParkedReads(s: EngineState, lead: BaseLeadership): void {
+  for (const asker of lead.reads.takeParked()) readAsLeader(s, lead, asker);
+}
+
+/** Whether new reads need a heartbeat round. A leader that is a quorum by itself completes them here. */
+export function readsNeedRound(s: EngineState, lead: BaseLeadership): boolean {
+  if (!lead.reads.hasFresh) return false;
+  if (!s.hasCommitQuorum((id) => id === s.id)) return true;
+  for (const asker of lead.reads.takeFresh()) answer(s, asker, s.commit);
+  return false;
+}
+
+/** After a heartbeat response: completes the reads whose round is now confirmed. */
+export function confirmReads(s: EngineState, lead: BaseLeadership): void {
+  if (lead.reads.waiting === 0) return;
+  for (const { index, askers } of lead.reads.takeConfirmed(confirmedRound(s, lead))) {
+    for (const asker of askers) answer(s, asker, index);
+  }
+}
+
+function answer(s: EngineState, asker: ReadAsker, index: number): void {
+  if (asker.from === "owner") s.out.reads.push({ id: asker.id, index });
+  else {
+    s.send(asker.peer, { type: "readResponse", token: asker.token, index, ok: true });
+    onAwaited(s, asker.peer, index);
+  }
+}
+
+function refuse(s: EngineState, asker: ReadAsker, detail: string): void {
+  if (asker.from === "owner") s.out.refuse(asker.id, "leadership lost", detail);
+  else s.send(asker.peer, { type: "readResponse", token: asker.token, index: 0, ok: false });
+}
+
+/** Fails all pending reads when the leadership ends. */
+export function refuseLeaderReads(s: EngineState, lead: BaseLeadership, why: string): void {
+  for (const asker of lead.reads.takeAll()) refuse(s, asker, `this member is no longer the leader: ${why}`);
+}
+
+/** On a follower: requests one read index from the leader for all new reads. */
+export function forwardReads(s: EngineState): void {
+  if (!s.forwardedReads.hasFresh) return;
+  const token = s.forwardedReads.ask(s.now + s.options.electionTimeoutMs);
+  s.send(s.leader, { type: "readRequest", token });
+}
+
+/** The state of a peer when it sent a read request. */
+interface Requester {
+  readonly epoch: number;
+  readonly incarnation: number;
+  readonly untrusted: boolean;
+}
+
+/** Whether the request itself confirms the leadership for the reads behind it. It proves nothing for any other read. */
+function confirmsItself(s: EngineState, p: BaseProgress, requester: Requester): boolean {
+  if (!s.settled || requester.epoch !== s.epoch) return false;
+  if (requester.untrusted || p.untrusted || requester.incarnation !== p.incarnation) return false;
+  return s.hasCommitQuorum((id) => id === s.id || id === p.id);
+}
+
+export function onReadRequest(s: EngineState, from: MemberId, token: number, requester: Requester): void {
+  const asker: ReadAsker = { from: "peer", peer: from, token };
+  const { leading } = s;
+  if (leading === null || leading.reads.waiting >= maxPeerReads) return refuse(s, asker, "");
+  const p = leading.progress.get(from);
+  if (p !== undefined && confirmsItself(s, p, requester)) answer(s, asker, s.commit);
+  else readAsLeader(s, leading, asker);
+}
+
+/** The response's epoch does not matter: its sender was the leader at some time after the request, which is enough. */
+export function onReadResponse(s: EngineState, from: MemberId, token: number, index: number, ok: boolean): boolean {
+  if (from !== s.leader) return false;
+  const ids = s.forwardedReads.take(token);
+  if (ids === null) return false;
+  for (const id of ids) {
+    if (ok) s.out.reads.push({ id, index });
+    else s.out.refuse(id, "leadership lost", `${name(from)} no longer leads, or has too many reads waiting: retry`);
+  }
+  return true;
+}
+
+/** Fails forwarded reads whose request or response was lost. */
+export function expireForwardedReads(s: EngineState): void {
+  for (const id of s.forwardedReads.takeOverdue(s.now)) {
+    const detail = `the leader ${name(s.leader)} did not respond within ${s.options.electionTimeoutMs} ms: retry`;
+    s.out.refuse(id, "leadership lost", detail);
+  }
+}
+
+export function refuseForwardedReads(s: EngineState, why: string): void {
+  for (const id of s.forwardedReads.takeAll()) s.out.refuse(id, "leadership lost", why);
+}

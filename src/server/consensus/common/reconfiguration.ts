@@ -1,0 +1,91 @@
+/**
+ * Validates membership changes, and keeps the leader's peer list in step with them.
+ *
+ * A leader accepts one change at a time, and none before it has committed an entry of its own epoch. Otherwise two
+ * leaders could each change a different member and end up with disjoint majorities (the single-server bug, raft-dev
+ * t4xj6dJTP6E). When a change takes effect depends on the protocol: see joint-consensus.ts and ../paxos/reconfiguration.ts.
+ */
+
+import type { MemberId } from "../../../environment.ts";
+import { describeMembership, isJoint, isMember, type Membership, type MembershipChange } from "../membership.ts";
+import { changeMembership } from "../membership-change.ts";
+import { name } from "./format-id.ts";
+import type { BaseLeadership, EngineState } from "./state.ts";
+import { abortTransfer } from "./transfer.ts";
+
+export type ValidChange = Extract<ReturnType<typeof changeMembership>, { readonly next: Membership }>;
+
+/** Starts replication to a member that the entry at `index` adds. */
+export type AddPeer<S, L> = (s: S, lead: L, id: MemberId, index: number) => void;
+
+/** Returns the membership that `change` leads to, or refuses request `id` and returns null. */
+export function validateChange(
+  s: EngineState,
+  lead: BaseLeadership,
+  id: number,
+  change: MembershipChange,
+): ValidChange | null {
+  const { membership: current, out } = s;
+  if (!s.settled) {
+    out.refuse(id, "not settled", `the first entry of epoch ${s.epoch} is not committed yet: try again soon`);
+  } else if (s.memberships.activeIndex > s.commit || isJoint(current)) {
+    out.refuse(
+      id,
+      "change in progress",
+      `the membership change at entry ${s.memberships.activeIndex} has not finished yet`,
+    );
+  } else {
+    const step = changeMembership(current, change);
+    if (step.kind === "unknown") {
+      out.refuse(id, "unknown member", `${name(step.member)} is not a member: ${describeMembership(current)}`);
+    } else if (step.kind === "invalid") {
+      out.refuse(id, "invalid change", step.fault);
+    } else {
+      const behind = learnerBehind(s, lead, change);
+      if (behind === null) return step;
+      out.refuse(id, "learner not ready", behind);
+    }
+  }
+  return null;
+}
+
+/**
+ * Why a learner cannot be promoted yet, or null. A lagging voter could stall commits, but under load some entries are
+ * always in flight, so a lag of up to `maxInflightBytes` is allowed.
+ */
+function learnerBehind(s: EngineState, lead: BaseLeadership, change: MembershipChange): string | null {
+  for (const { id, role } of change.set) {
+    if (role !== "voter" || !s.membership.learners.includes(id)) continue;
+    const p = lead.progress.get(id);
+    const lag = p === undefined ? s.log.lastIndex : s.log.lastIndex - p.match;
+    const heard = p !== undefined && p.lastHeard >= s.now - s.options.electionTimeoutMs && p.incarnation !== 0;
+    const near = p !== undefined && p.match + 1 >= s.log.firstIndex;
+    if (!heard || !near || p.state !== "replicate" || s.log.bytesFrom(p.match + 1) > s.options.maxInflightBytes) {
+      return `${name(id)} is ${lag} entries behind${heard ? "" : " and has not responded recently"}: wait until it has caught up`;
+    }
+  }
+  return null;
+}
+
+/** Adds the new peers of the membership at `index`. Removed peers stay until they have received their removal. */
+export function updateProgress<S extends EngineState, L extends BaseLeadership>(
+  s: S,
+  lead: L,
+  next: Membership,
+  index: number,
+  addPeer: AddPeer<S, L>,
+): void {
+  for (const [id, p] of lead.progress) {
+    if (isMember(next, id)) {
+      p.learner = next.learners.includes(id);
+      p.departing = null;
+    } else {
+      p.departing ??= { index, until: s.now + 4 * s.options.electionTimeoutMs };
+    }
+  }
+  for (const id of [...next.voters, ...next.outgoing, ...next.learners]) {
+    if (id !== s.id && !lead.progress.has(id)) addPeer(s, lead, id, index);
+  }
+  const to = lead.transfer?.to;
+  if (to !== undefined && !next.voters.includes(to)) abortTransfer(s, lead, "the target is no longer a voter");
+}

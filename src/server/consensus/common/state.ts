@@ -1,0 +1,229 @@
+/** The member state that Raft, Paxos and Zab have in common. Each protocol extends it in its own state.ts. */
+
+import type { MemberId } from "../../../environment.ts";
+import { type EngineOptions, type EngineStart, EntryKind, type Notice, type Role } from "../engine.ts";
+import { decodeMembershipEntry, emptyMembership, hasQuorum, type Membership, quorumReached } from "../membership.ts";
+import { SeededRandom } from "../random.ts";
+import { EntryLog } from "./entry-log.ts";
+import { name } from "./format-id.ts";
+import { ForwardedReads } from "./forwarded-reads.ts";
+import type { LeaderReads } from "./leader-reads.ts";
+import { MembershipLog } from "./memberships.ts";
+import { Outbox } from "./outbox.ts";
+import type { BaseProgress } from "./progress.ts";
+import { PreferencePause } from "./transfer-backoff.ts";
+import { Writes } from "./writes.ts";
+
+export interface Transfer {
+  readonly to: MemberId;
+  readonly deadline: number;
+  /** The target has been told to start its election. */
+  told: boolean;
+}
+
+/** Leader-only state. It is dropped as a whole when the leadership ends. */
+export interface BaseLeadership<P extends BaseProgress = BaseProgress> {
+  /** One record for each other member. */
+  readonly progress: Map<MemberId, P>;
+  /** Size of the proposed entries that are not committed yet, with `entryOverheadBytes` each. */
+  uncommittedBytes: number;
+  /** Number of the latest heartbeat round. */
+  heartbeatRound: number;
+  nextHeartbeat: number;
+  /** Commit index at the last periodic heartbeat. A peer that reaches it by the next one is keeping up. */
+  commitAtHeartbeat: number;
+  transfer: Transfer | null;
+  /** A peer was told to take over and may do so at any time, so lease reads are off for the rest of the epoch. */
+  leaseForfeited: boolean;
+  readonly reads: LeaderReads;
+  /** When the next deferred entries or commit index are due; null: nothing is deferred. */
+  noticeAt: number | null;
+}
+
+/** The part of the persisted state that every protocol has. */
+interface SavedState {
+  readonly epoch: number;
+  readonly commit: number;
+  readonly untrusted: boolean;
+  readonly promiseMs: number;
+}
+
+/** The messages for forwarded reads, which every protocol's codec supports. */
+type ReadMessage =
+  | { readonly type: "readRequest"; readonly token: number }
+  | { readonly type: "readResponse"; readonly token: number; readonly index: number; readonly ok: boolean };
+
+export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
+  readonly options: EngineOptions;
+  readonly id: MemberId;
+  readonly random: SeededRandom;
+  /** Drawn at each start, so that peers can detect a restart. Never 0. */
+  readonly incarnation: number;
+  readonly log: EntryLog;
+  readonly memberships: MembershipLog;
+  readonly writes: Writes;
+  readonly out: Outbox = new Outbox();
+
+  now: number;
+  lastTick: number;
+  /** The last tick came late, so its timeout checks were skipped. */
+  paused = false;
+  role: Role = "follower";
+  /** The established leader; 0n: unknown. */
+  leader: MemberId = 0n;
+  /** Raft's term, Paxos's promised round, Zab's accepted epoch. */
+  epoch: number;
+  commit: number;
+  /** Last index emitted as committed, or covered by a snapshot. */
+  emitted: number;
+  applied: number;
+  /** Index of the latest snapshot. */
+  snapshotIndex: number;
+  /** The disk may have lost entries that this member acknowledged. */
+  untrusted: boolean;
+  diskStalled = false;
+  lead: L | null = null;
+
+  /** Until then this member helps to elect only `promisee`, which may be serving lease reads. */
+  promiseUntil: number;
+  promisee: MemberId = 0n;
+  /** The lease promise in the persisted state, and the write that persists it. */
+  #savedPromiseMs: number;
+  #promiseWrite = 0;
+
+  readonly forwardedReads: ForwardedReads;
+  readonly priorities: Map<MemberId, number> = new Map();
+  readonly preferencePause: PreferencePause;
+  dropped = 0;
+
+  constructor(options: EngineOptions, start: EngineStart, now: number, saved: SavedState) {
+    this.options = options;
+    this.id = options.id;
+    this.now = now;
+    this.lastTick = now;
+    this.random = new SeededRandom(options.seed);
+    this.incarnation = this.random.uint32() || 1;
+    this.preferencePause = new PreferencePause(options.electionTimeoutMs);
+    this.forwardedReads = new ForwardedReads(this.incarnation);
+    const base = start.snapshot ?? { epoch: 0, index: 0, membership: emptyMembership };
+    this.log = new EntryLog(base, start.entries, options.maxMessageBytes);
+    this.memberships = new MembershipLog(base.membership, base.index);
+    for (const entry of start.entries) {
+      if (entry.kind !== EntryKind.membership) continue;
+      this.memberships.append(entry.index, decodeMembershipEntry(entry.data).membership);
+    }
+    this.writes = new Writes(this.log.lastIndex);
+    this.epoch = saved.epoch;
+    // A snapshot can reach the disk while the write with its epoch is still in flight.
+    if (this.log.lastEpoch > this.epoch) {
+      this.epoch = this.log.lastEpoch;
+      this.saveState();
+    }
+    this.snapshotIndex = base.index;
+    this.emitted = base.index;
+    this.applied = base.index;
+    // If the storage lost its last writes, a committed index may hold an entry that had been overwritten.
+    this.commit = start.untrusted ? base.index : Math.max(base.index, Math.min(saved.commit, this.log.lastIndex));
+    this.untrusted = saved.untrusted || start.untrusted;
+    if (this.untrusted && !saved.untrusted) this.saveState();
+    this.#savedPromiseMs = saved.promiseMs;
+    const wantedPromiseMs = options.leaseReads ? options.electionTimeoutMs : 0;
+    // The time of the last promise before the restart is unknown, so wait for its full duration.
+    this.promiseUntil = saved.promiseMs > 0 ? now + saved.promiseMs : Number.NEGATIVE_INFINITY;
+    if (wantedPromiseMs > saved.promiseMs) this.saveState();
+  }
+
+  /** Whether this member leads and has committed an entry of its own epoch. */
+  abstract get settled(): boolean;
+
+  /** Encodes the state to persist with the write that is being issued. */
+  abstract encodeState(): Uint8Array;
+
+  abstract send(to: MemberId, message: ReadMessage): void;
+
+  /** Tells the target of a leadership transfer to start its election. */
+  abstract sendTakeOver(to: MemberId): void;
+
+  /** Protocol-specific details for the report of a violated invariant. */
+  abstract describe(): string;
+
+  /** The leadership once it is established. In Zab, a candidate already has a `lead`. */
+  get leading(): L | null {
+    return this.role === "leader" ? this.lead : null;
+  }
+
+  /** The membership in effect. */
+  get membership(): Membership {
+    return this.memberships.active;
+  }
+
+  /** The highest index that may be emitted as committed. */
+  get emittable(): number {
+    return this.commit;
+  }
+
+  /** The target of the leadership transfer in progress; 0n: none. */
+  get transferee(): MemberId {
+    return this.lead?.transfer?.to ?? 0n;
+  }
+
+  /** The size of a flexible commit quorum; undefined: a majority. */
+  get phase2Quorum(): number | undefined {
+    return undefined;
+  }
+
+  /** Whether these members can commit an entry. Such a quorum intersects every election quorum. */
+  hasCommitQuorum(agrees: (id: MemberId) => boolean): boolean {
+    return hasQuorum(this.membership, agrees);
+  }
+
+  hasElectionQuorum(agrees: (id: MemberId) => boolean): boolean {
+    return hasQuorum(this.membership, agrees);
+  }
+
+  /** The highest value that a commit quorum has reached. */
+  commitQuorumReached(reached: (id: MemberId) => number): number {
+    return quorumReached(this.membership, reached);
+  }
+
+  /** Includes the persisted state in the next write. */
+  saveState(): void {
+    this.writes.stateChanged();
+  }
+
+  /** For `encodeState`: returns the lease promise to persist, in ms, and records which write carries it. */
+  protected savePromise(): number {
+    const { leaseReads, electionTimeoutMs } = this.options;
+    const wanted = leaseReads ? Math.ceil(electionTimeoutMs) : 0;
+    // A longer promise from before a restart stays on disk until it expires.
+    this.#savedPromiseMs = this.now < this.promiseUntil ? Math.max(this.#savedPromiseMs, wanted) : wanted;
+    this.#promiseWrite = this.writes.issued;
+    return this.#savedPromiseMs;
+  }
+
+  /** The lease promise that this member may give now: 0 unless it would honor it after a crash. */
+  get givenPromiseMs(): number {
+    const { leaseReads, electionTimeoutMs } = this.options;
+    if (!leaseReads || this.#savedPromiseMs < electionTimeoutMs) return 0;
+    return this.writes.durable >= this.#promiseWrite ? Math.floor(electionTimeoutMs) : 0;
+  }
+
+  /** The number of the write that covers all changes so far. */
+  get barrier(): number {
+    return this.writes.barrier(this.log);
+  }
+
+  notice(level: Notice["level"], message: string, fields: Readonly<Record<string, unknown>> = {}): void {
+    this.out.notices.push({ level, message, fields: { member: name(this.id), epoch: this.epoch, ...fields } });
+  }
+}
+
+export function isOnlyVoter(s: EngineState): boolean {
+  const { voters, outgoing } = s.membership;
+  return voters.length === 1 && voters[0] === s.id && outgoing.every((id) => id === s.id);
+}
+
+/** Names the leader, for the detail of a "not leader" refusal. */
+export function leaderHint(s: EngineState): string {
+  return s.leader === 0n ? "no leader is known" : `${name(s.leader)} leads epoch ${s.epoch}`;
+}

@@ -1,0 +1,147 @@
+import { GrpcStatus, type QuorateError } from "../../errors.ts";
+import { writeMessage } from "../../shared/grpc/call.ts";
+import type { Linked, LinkedQueue } from "../../shared/grpc/http2/linked-queue.ts";
+import type { OutgoingMessage, SplitMessage } from "../../shared/grpc/split-message.ts";
+import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
+import type { RecordOutcome } from "./access/audit.ts";
+import type { BidiCall, Call, StreamCall } from "./grpc-listener.ts";
+import { errorFor } from "./messages.ts";
+import type { CallMeter } from "./metric-families/calls.ts";
+
+/** A stream that reports its end, once. */
+export class GatedStream implements BidiCall, Linked<GatedStream> {
+  queue: LinkedQueue<GatedStream> | null = null;
+  previous: GatedStream | null = null;
+  next: GatedStream | null = null;
+  /** Called with the first message or the end, whichever comes first. */
+  recordOutcome: RecordOutcome | undefined;
+  readonly #call: BidiCall;
+  readonly #meter: CallMeter;
+  #ended: ((status: GrpcStatus) => void) | null;
+  #onOver: (() => void)[] = [];
+  #onMessage: ((message: Uint8Array) => void) | null = null;
+  #onEnd: (() => void) | null = null;
+  /** Input that arrived before `release`. */
+  #held: (() => void)[] | null = null;
+
+  constructor(call: BidiCall | StreamCall, meter: CallMeter, ended: (status: GrpcStatus) => void) {
+    this.#call = call as BidiCall;
+    this.#meter = meter;
+    this.#ended = ended;
+    call.onCancel(() => this.#finish(GrpcStatus.cancelled));
+  }
+
+  get path(): string {
+    return this.#call.path;
+  }
+
+  get peer(): Call["peer"] {
+    return this.#call.peer;
+  }
+
+  get cancelled(): boolean {
+    return this.#ended === null;
+  }
+
+  get writable(): boolean {
+    return this.#call.writable;
+  }
+
+  get isOwn(): boolean {
+    return this.#call.isOwn === true;
+  }
+
+  metadata(name: string): string | null {
+    return this.#call.metadata(name);
+  }
+
+  /** Also when it was ended from here: a client that reads nothing would keep the door from noticing. */
+  onCancel(handle: () => void): void {
+    if (this.#ended === null) handle();
+    else this.#onOver.push(handle);
+  }
+
+  inTurn(run: () => void): void {
+    this.#call.inTurn(run);
+  }
+
+  write(message: OutgoingMessage): boolean {
+    if (this.#ended === null) return false;
+    this.#meter.sent(message);
+    this.recordOutcome?.(null);
+    return writeMessage(this.#call, message);
+  }
+
+  writeSplit(message: SplitMessage): boolean {
+    return this.write(message);
+  }
+
+  onDrain(handle: () => void): void {
+    this.#call.onDrain(handle);
+  }
+
+  end(error?: QuorateError): void {
+    if (this.#ended === null) return;
+    this.recordOutcome?.(error ?? null);
+    this.#finish(error === undefined ? GrpcStatus.ok : error.status);
+    this.#call.end(error);
+  }
+
+  onMessage(handle: (message: Uint8Array) => void): void {
+    this.#onMessage = (message) => {
+      this.#meter.received(message);
+      handle(message);
+    };
+    if (this.#held === null) this.#call.onMessage(this.#onMessage);
+  }
+
+  onEnd(handle: () => void): void {
+    if (this.#held === null) this.#call.onEnd(handle);
+    else this.#onEnd = handle;
+  }
+
+  /** Buffers the client's input, for a service that is started later. Flow control bounds the buffer. */
+  hold(): void {
+    this.#held = [];
+    this.#call.onMessage((message) => {
+      if (this.#held === null) return this.#onMessage?.(message);
+      const copy = new Uint8Array(message);
+      this.#held.push(() => this.#onMessage?.(copy));
+    });
+    this.#call.onEnd(() => {
+      if (this.#held === null) this.#onEnd?.();
+      else this.#held.push(() => this.#onEnd?.());
+    });
+    this.pause();
+  }
+
+  /** Delivers the input that `hold` buffered. */
+  release(): void {
+    if (this.#held === null) return;
+    try {
+      // Resuming first lets the service pause again.
+      if (!this.cancelled) this.resume();
+      for (const deliver of this.#held) if (!this.cancelled) deliver();
+    } catch (error) {
+      this.end(errorFor(error));
+    }
+    this.#held = null;
+  }
+
+  pause(): void {
+    this.#call.pause();
+  }
+
+  resume(): void {
+    this.#call.resume();
+  }
+
+  #finish(status: GrpcStatus): void {
+    const ended = this.#ended;
+    if (ended === null) return;
+    this.#ended = null;
+    this.recordOutcome?.(etcdErrors.requestCanceled());
+    ended(status);
+    for (const handle of this.#onOver.splice(0)) handle();
+  }
+}

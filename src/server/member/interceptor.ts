@@ -1,0 +1,195 @@
+/**
+ * What every call passes on its way to a service: does this member serve it now, for this client, and is it counted?
+ *
+ * - A learner serves only what cannot mislead: serializable ranges, its status and its health.
+ * - Who sends `hasleader: true` is refused at once while no leader is known, and streams opened with it end when there
+ *   has been none for three election timeouts: the client should look for a member that is not cut off.
+ * - Where users are known, some calls are only for some of them.
+ * - A call with a new JWT waits until it is verified.
+ * - A call that an outdated user or role could let through waits until this member has caught up.
+ * - With an audit log, each outcome is recorded. Services record the requests on bidirectional streams themselves.
+ * - When the member stops, open streams end with `server stopped`, so that clients go elsewhere at once.
+ */
+import type { Clock, Scheduled } from "../../environment.ts";
+import { GrpcStatus, type QuorateError } from "../../errors.ts";
+import { LinkedQueue } from "../../shared/grpc/http2/linked-queue.ts";
+import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
+import { decodeRangeRequest } from "../../shared/wire/kv-codec.ts";
+import type { Access } from "./access/access.ts";
+import type { Audit } from "./access/audit.ts";
+import type { CatchUp } from "./access/catch-up.ts";
+import type { ClusterView } from "./cluster-view.ts";
+import type { Answer, BidiCall, Call, Method } from "./grpc-listener.ts";
+import { GatedStream } from "./intercepted-stream.ts";
+import { errorFor, refuse } from "./messages.ts";
+import type { MeterFactory } from "./metric-families/calls.ts";
+
+export interface GateOptions {
+  readonly view: ClusterView;
+  readonly access: Access;
+  readonly catchUp: CatchUp;
+  readonly audit: Audit | undefined;
+  readonly clock: Clock;
+  readonly electionTimeoutMs: number;
+  readonly meter: MeterFactory;
+}
+
+const RANGE = "/etcdserverpb.KV/Range";
+const FOR_LEARNERS: ReadonlySet<string> = new Set([
+  "/etcdserverpb.Maintenance/Status",
+  "/etcdserverpb.Maintenance/Snapshot",
+  "/grpc.health.v1.Health/Check",
+  "/grpc.health.v1.Health/Watch",
+  "/grpc.health.v1.Health/List",
+]);
+
+export class Gate {
+  readonly #options: GateOptions;
+  /** A list, because a Set is rehashed constantly when streams are as short as a single lease renewal. */
+  readonly #streams = new LinkedQueue<GatedStream>();
+  #openStreams = 0;
+  readonly #unsubscribe: () => void;
+  #leaderless: Scheduled | null = null;
+
+  constructor(options: GateOptions) {
+    this.#options = options;
+    this.#unsubscribe = options.view.onChange(() => {
+      this.#leaderMayHaveChanged();
+      // A joining member accepts streams before its log says that it is a learner, and may then lag without bound.
+      if (options.view.isLearner)
+        this.#endStreams(etcdErrors.notSupportedForLearner, ({ path }) => !FOR_LEARNERS.has(path));
+    });
+    this.#leaderMayHaveChanged();
+  }
+
+  /** Streams open now. */
+  get openStreams(): number {
+    return this.#openStreams;
+  }
+
+  guard(method: Method): Method {
+    const { path, kind } = method;
+    const meter = this.#options.meter(path, kind);
+    const { access, audit, catchUp } = this.#options;
+    const { jwt } = access;
+    if (method.kind === "unary") {
+      const serve = (request: Uint8Array, call: Call, answer: Answer, refusal?: QuorateError): void => {
+        const startedAt = meter.started(call);
+        meter.received(request);
+        const recordOutcome = audit?.begin(call, request);
+        let open = true;
+        const finish = (error: QuorateError | null, response: Uint8Array): void => {
+          if (!open) return;
+          open = false;
+          if (error === null) meter.sent(response);
+          meter.handled(error === null ? GrpcStatus.ok : error.status, startedAt);
+          recordOutcome?.(error, response);
+          answer(error, response);
+        };
+        try {
+          if (refusal !== undefined) throw refusal;
+          this.#check(path, request, call);
+          if (!access.needsCatchUp(path, request, call)) return method.handle(request, call, finish);
+          const copy = new Uint8Array(request);
+          catchUp.wait(copy.length, (lag) => {
+            if (lag !== null) return refuse(finish, lag);
+            try {
+              if (call.cancelled) throw etcdErrors.requestCanceled();
+              access.check(path, copy, call);
+              method.handle(copy, call, finish);
+            } catch (error) {
+              refuse(finish, error);
+            }
+          });
+        } catch (error) {
+          refuse(finish, error);
+        }
+      };
+      if (jwt === null) return { kind: "unary", path, handle: serve };
+      const handle = (request: Uint8Array, call: Call, answer: Answer): void => {
+        if (jwt.bindCached(call)) return serve(request, call, answer);
+        const copy = new Uint8Array(request);
+        jwt.verify(call, {
+          resolve: () => serve(copy, call, answer),
+          reject: (error) => serve(copy, call, answer, errorFor(error)),
+        });
+      };
+      return { kind: "unary", path, handle };
+    }
+    const serveStream = (stream: GatedStream, request: Uint8Array | null, refusal?: QuorateError): void => {
+      if (request !== null) stream.recordOutcome = audit?.begin(stream, request);
+      try {
+        if (refusal !== undefined) throw refusal;
+        if (stream.cancelled) throw etcdErrors.requestCanceled();
+        this.#check(path, request, stream);
+        if (method.kind === "bidi") method.handle(stream);
+        else method.handle(request as Uint8Array, stream);
+      } catch (thrown) {
+        const error = errorFor(thrown);
+        if (request === null) audit?.record(stream, {}, error);
+        else stream.recordOutcome?.(error);
+        stream.end(error);
+      }
+      stream.release();
+    };
+    const open = (call: BidiCall, request: Uint8Array | null): void => {
+      const startedAt = meter.started(call);
+      if (request !== null) meter.received(request);
+      const stream = new GatedStream(call, meter, (status) => {
+        this.#streams.remove(stream);
+        this.#openStreams -= 1;
+        meter.handled(status, startedAt);
+      });
+      this.#streams.push(stream);
+      this.#openStreams += 1;
+      if (jwt === null || jwt.bindCached(stream)) return serveStream(stream, request);
+      const copy = request && new Uint8Array(request);
+      if (kind === "bidi") stream.hold();
+      jwt.verify(stream, {
+        resolve: () => serveStream(stream, copy),
+        reject: (error) => serveStream(stream, copy, errorFor(error)),
+      });
+    };
+    if (method.kind === "bidi") return { kind: "bidi", path, handle: (call) => open(call, null) };
+    return { kind: "serverStream", path, handle: (request, call) => open(call as BidiCall, request) };
+  }
+
+  /** Ends all streams: the member stops. */
+  close(): void {
+    this.#unsubscribe();
+    this.#leaderless?.cancel();
+    this.#endStreams(etcdErrors.serverStopped, () => true);
+  }
+
+  #endStreams(error: () => QuorateError, selects: (stream: GatedStream) => boolean): void {
+    const selected: GatedStream[] = [];
+    for (let stream = this.#streams.first; stream !== null; stream = stream.next) {
+      if (selects(stream)) selected.push(stream);
+    }
+    for (const stream of selected) stream.end(error());
+  }
+
+  #check(path: string, request: Uint8Array | null, call: Call): void {
+    const { view, access } = this.#options;
+    if (view.isLearner && !servedByLearner(path, request)) throw etcdErrors.notSupportedForLearner();
+    if (!view.hasLeader && call.metadata("hasleader") === "true") throw etcdErrors.noLeader();
+    access.check(path, request, call);
+  }
+
+  #leaderMayHaveChanged(): void {
+    const { view, clock, electionTimeoutMs } = this.#options;
+    if (view.hasLeader) {
+      this.#leaderless?.cancel();
+      this.#leaderless = null;
+    } else {
+      this.#leaderless ??= clock.after(3 * electionTimeoutMs, () => {
+        this.#endStreams(etcdErrors.noLeader, (stream) => stream.metadata("hasleader") === "true");
+      });
+    }
+  }
+}
+
+function servedByLearner(path: string, request: Uint8Array | null): boolean {
+  if (FOR_LEARNERS.has(path)) return true;
+  return path === RANGE && request !== null && decodeRangeRequest(request).serializable;
+}

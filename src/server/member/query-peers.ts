@@ -1,0 +1,70 @@
+/** Asks the members that `--initial-cluster` names, as far as they can be reached, which cluster they are and who is in it. */
+import type { Environment } from "../../environment.ts";
+import { QuorateError } from "../../errors.ts";
+import { inquire } from "../peers/cluster-query.ts";
+import type { Replica } from "../replica/interface.ts";
+import { peerAddress } from "../replica/peers.ts";
+import type { Member } from "../state-machine/members.ts";
+import type { ClusterDescription, InitialMember } from "./bootstrap.ts";
+import { decodeDescription } from "./cluster-description.ts";
+
+export interface Acquaintances {
+  readonly initialAdvertisePeerUrls: readonly string[];
+  readonly initialCluster: readonly InitialMember[];
+}
+
+const INQUIRY_MS = 2_000;
+
+/**
+ * What the others say, those with the most members first; nothing of those that do not answer in time, or that do not
+ * know the members themselves.
+ * @throws QuorateError CONFIG naming a URL that cannot be used.
+ */
+export async function askOthers(
+  acquaintances: Acquaintances,
+  environment: Pick<Environment, "network" | "clock" | "random" | "logger">,
+): Promise<ClusterDescription[]> {
+  const answers = await Promise.all(
+    otherUrls(acquaintances).map(async (url) => {
+      try {
+        return decodeDescription(await inquire(environment, peerAddress(url), INQUIRY_MS));
+      } catch (error) {
+        if (error instanceof QuorateError && error.code === "CONFIG") throw error;
+        environment.logger.debug({ url, error: String(error) }, `${url} did not respond: ${String(error)}`);
+        return null;
+      }
+    }),
+  );
+  return answers
+    .filter((answer): answer is ClusterDescription => answer !== null && answer.members.length > 0)
+    .sort((a, b) => b.members.length - a.members.length);
+}
+
+export interface PeerReport {
+  readonly member: Member;
+  /** Null: the member did not respond. */
+  readonly description: ClusterDescription | null;
+}
+
+/** Requests a description from each other member of the cluster. */
+export function surveyPeers(
+  replica: Replica,
+  environment: Pick<Environment, "network" | "clock" | "random" | "logger">,
+): Promise<PeerReport[]> {
+  const ask = async (member: Member): Promise<PeerReport> => {
+    const asked = { initialCluster: [member], initialAdvertisePeerUrls: [] };
+    // A member with an unusable URL counts as unreachable.
+    const responses = await askOthers(asked, environment).catch(() => []);
+    const description = responses.find(
+      ({ clusterId, responder }) => clusterId === replica.clusterId && (responder?.id ?? member.id) === member.id,
+    );
+    return { member, description: description ?? null };
+  };
+  const peers = replica.expectedMembers().filter(({ id }) => id !== replica.memberId);
+  return Promise.all(peers.map(ask));
+}
+
+/** The peer URLs of `--initial-cluster` that are not this member's own. */
+export function otherUrls({ initialCluster, initialAdvertisePeerUrls }: Acquaintances): string[] {
+  return initialCluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !initialAdvertisePeerUrls.includes(url));
+}

@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MessageChannel, receiveMessageOnPort } from "node:worker_threads";
+import fc from "fast-check";
+import { type Parcel, Parcels, unpack } from "./message-batch.ts";
+import type { FromMember, FromProgram } from "./protocol.ts";
+
+type Message = FromMember | FromProgram;
+
+const message = fc
+  .tuple(fc.maxSafeNat(), fc.string({ unit: "binary" }))
+  .chain(([id, text]) =>
+    fc.constantFrom<Message>(
+      ...(["request", "cancel", "reply", "answer"] as const).map((is) => ({ is, id })),
+      { is: "open", id, path: text, metadata: { token: text } },
+      { is: "taken", id, bytes: text.length },
+      { is: "end", id, error: null },
+      { is: "end", id, error: { status: 14, text } },
+    ),
+  );
+const batch = fc.array(fc.tuple(message, fc.uint8Array({ maxLength: 1_500, size: "max" })), { minLength: 1 });
+
+test("the messages of one event travel as one parcel, in order, each with its own bytes", async (t) => {
+  const { port1, port2 } = new MessageChannel();
+  t.after(() => port1.close());
+  const parcels = new Parcels<Message>(port1, { afterEvent: queueMicrotask });
+  const forms = new Set<string>();
+  await fc.assert(
+    fc.asyncProperty(batch, async (sent) => {
+      for (const each of sent) parcels.add(...each);
+      await Promise.resolve();
+      const parcel = receiveMessageOnPort(port2)?.message as Parcel;
+      assert.equal(receiveMessageOnPort(port2), undefined);
+      forms.add(typeof parcel);
+      const seen: [Message, Uint8Array][] = [];
+      unpack(parcel, (...each) => seen.push(each));
+      assert.deepEqual(seen, sent);
+    }),
+  );
+  assert.deepEqual([...forms].sort(), ["object", "string"]);
+});

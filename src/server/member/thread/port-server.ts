@@ -1,0 +1,121 @@
+/**
+ * The door to a member for the program in whose process it runs: the same calls as behind the gRPC door, over a port
+ * between threads. No client is dead or hostile here, but one may be slow: a program that does not turn holds its
+ * streams back, and costs no more than their windows.
+ */
+import { availableParallelism } from "node:os";
+import type { MessagePort } from "node:worker_threads";
+import type { Clock } from "../../../environment.ts";
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { PendingMap } from "../../../shared/collections/pending-map.ts";
+import { FairQueue, Flow } from "../../../shared/grpc/fair-queue.ts";
+import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
+import type { Method } from "../grpc-listener.ts";
+import type { CallTable, SideDoor } from "../server.ts";
+import { type Parcel, Parcels, unpack } from "./message-batch.ts";
+import { PortCall, type PortCallPorts } from "./port-call.ts";
+import type { FromMember, FromProgram, Metadata } from "./protocol.ts";
+import { Spinner } from "./spinner.ts";
+
+const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
+
+export interface PortDoorOptions extends CallTable {
+  readonly port: MessagePort;
+  readonly clock: Clock;
+}
+
+export class PortDoor implements SideDoor {
+  readonly #port: MessagePort;
+  readonly #clock: Clock;
+  readonly #maxReceiveBytes: number;
+  readonly #methods: ReadonlyMap<string, Method>;
+  readonly #parcels: Parcels<FromMember>;
+  readonly #calls = new PendingMap<PortCall>();
+  /** The number of open calls, apart from lease keep-alive streams. */
+  #awaited = 0;
+  #lastOpened: { readonly path: string; readonly metadata: Metadata } = { path: "", metadata: {} };
+  readonly #ports: PortCallPorts;
+  #isClosed = false;
+  /** Called whenever a call is over, while the door closes. */
+  #over: (() => void) | null = null;
+
+  constructor({ port, clock, methods, maxReceiveBytes }: PortDoorOptions) {
+    this.#port = port;
+    this.#clock = clock;
+    this.#maxReceiveBytes = maxReceiveBytes;
+    this.#methods = new Map(methods.map((method) => [method.path, method]));
+    this.#parcels = new Parcels(port, clock);
+    // On one core, spinning would delay the application thread.
+    const spinner = availableParallelism() > 1 ? new Spinner(clock) : null;
+    this.#ports = {
+      clock,
+      flow: new Flow(new FairQueue(clock), 1),
+      tell: (message, bytes) => this.#parcels.add(message, bytes),
+      over: (id) => {
+        // No other response or event could share the parcel.
+        if (this.#calls.get(id)?.path !== KEEP_ALIVE && --this.#awaited === 0) this.#parcels.flush();
+        this.#calls.delete(id);
+        spinner?.responded();
+        this.#over?.();
+      },
+    };
+    port.on("message", (parcel: Parcel) => {
+      spinner?.received();
+      unpack<FromProgram>(parcel, (message, bytes) => this.#take(message, bytes));
+    });
+  }
+
+  /** Calls under way. */
+  get calls(): number {
+    return this.#calls.size;
+  }
+
+  async close(drainMs: number): Promise<void> {
+    this.#isClosed = true;
+    if (this.#calls.size > 0) {
+      const late = Promise.withResolvers<void>();
+      const timer = this.#clock.after(drainMs, late.resolve);
+      this.#over = () => {
+        if (this.#calls.size === 0) late.resolve();
+      };
+      await late.promise;
+      timer.cancel();
+      for (const call of this.#calls.values()) call.cancel();
+    }
+    // What was said last leaves with this turn.
+    await new Promise<void>((resolve) => this.#clock.soon(resolve));
+    this.#port.close();
+  }
+
+  #take(message: FromProgram, bytes: Uint8Array): void {
+    if (message.is === "open") this.#lastOpened = message;
+    if (message.is === "open" || message.is === "reopen") return this.#open(message.id);
+    const call = this.#calls.get(message.id);
+    // Its last word crossed ours.
+    if (call === undefined) return;
+    switch (message.is) {
+      case "request":
+        if (bytes.length > this.#maxReceiveBytes) return call.end(etcdErrors.requestTooLarge());
+        return call.request(bytes);
+      case "taken":
+        return call.taken(message.bytes);
+      case "cancel":
+        return call.cancel();
+    }
+  }
+
+  #open(id: number): void {
+    const { path, metadata } = this.#lastOpened;
+    if (path !== KEEP_ALIVE) this.#awaited++;
+    const method = this.#methods.get(path);
+    const call = new PortCall(id, method ?? unknown(path), metadata, this.#ports);
+    this.#calls.set(id, call);
+    if (this.#isClosed) call.end(etcdErrors.serverStopped());
+    else call.begin();
+  }
+}
+
+function unknown(path: string): Method {
+  const error = new QuorateError("UNIMPLEMENTED", GrpcStatus.unimplemented, `unknown method ${path}`);
+  return { kind: "bidi", path, handle: (call) => call.end(error) };
+}

@@ -1,0 +1,164 @@
+/** Sets up TLS for a member's client listeners and peer network. */
+import type { X509Certificate } from "node:crypto";
+import { resolve } from "node:path";
+import type { Address, Logger, Network } from "../../../environment.ts";
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { type CertificatePolicy, isValidFor } from "../../../shared/node/certificate-policy.ts";
+import { Encryption } from "../../../shared/node/encryption.ts";
+import { networkWith } from "../../../shared/node/network.ts";
+import { RevocationList } from "../../../shared/node/revocation-list.ts";
+import { isTlsUrl, readAddress, socketHostName } from "../../../shared/wire/urls.ts";
+import type { MemberOptions } from "../member-options.ts";
+import { protocolProblems, protocolSettings, protocolWarnings } from "./protocol.ts";
+import {
+  clientSettings,
+  pairProblems,
+  peerSettings,
+  settingsProblems,
+  settingsWarnings,
+  type TlsSettings,
+} from "./settings.ts";
+
+/** Disposing stops reloading and renewing certificates. */
+export interface Encryptions extends Disposable {
+  /** Null if no client or metrics URL uses TLS. */
+  readonly clients: Encryption | null;
+  readonly peerNetwork: Network;
+}
+
+interface Context {
+  readonly options: MemberOptions;
+  readonly logger: Logger;
+  readonly opened: Disposable[];
+}
+
+/** Lists the TLS options that prevent a start. Reads no files. */
+export function tlsProblems(options: Partial<MemberOptions>): string[] {
+  const [client, peer] = [clientSettings(options), peerSettings(options)];
+  const problems = [
+    ...settingsProblems(client, options.listenMetricsUrls),
+    ...settingsProblems(peer),
+    ...protocolProblems(options),
+  ];
+  if (peer.certFile !== undefined) {
+    problems.push(...pairProblems("--peer-client-", options.peerClientCertFile, options.peerClientKeyFile));
+  }
+  if ((client.isAuto || peer.isAuto) && options.selfSignedCertValidity === 0) {
+    problems.push("--self-signed-cert-validity is 0: use at least 1 (year)");
+  }
+  return problems;
+}
+
+/** @throws QuorateError `CONFIG` naming the flags, or the file, that cannot be used */
+export async function openEncryptions(options: MemberOptions, logger: Logger): Promise<Encryptions> {
+  const problems = tlsProblems(options);
+  if (problems.length > 0) throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, problems.join("\n"));
+  const [client, peer] = [clientSettings(options), peerSettings(options)];
+  for (const warning of [...settingsWarnings(client), ...settingsWarnings(peer), ...protocolWarnings(options)]) {
+    logger.warn({}, warning);
+  }
+  const context: Context = { options, logger, opened: [] };
+  const dispose = (): void => {
+    for (const resource of context.opened) resource[Symbol.dispose]();
+  };
+  try {
+    const clients = client.listenUrls.some(isTlsUrl) ? await open(context, client) : null;
+    return { clients, peerNetwork: await openPeerNetwork(context, peer), [Symbol.dispose]: dispose };
+  } catch (error) {
+    dispose();
+    throw error;
+  }
+}
+
+async function openPeerNetwork(context: Context, settings: TlsSettings): Promise<Network> {
+  const { initialAdvertisePeerUrls, initialCluster, socketReusePort: reusePort = false } = context.options;
+  const advertised = [...initialAdvertisePeerUrls, ...initialCluster.flatMap(({ peerUrls }) => peerUrls)];
+  const urls = [...settings.listenUrls, ...advertised];
+  const [someTls, allTls] = [urls.some(isTlsUrl), urls.every(isTlsUrl)];
+  if (!someTls && !settings.isAuto && settings.certFile === undefined) return networkWith(null, { reusePort });
+
+  // By default a certificate for a member's host may connect from any address: existing clusters behind NAT rely on it.
+  const memberHosts = new Set(hostsOf(advertised));
+  const skip = context.options.peerSkipClientSanVerification;
+  const checksSource = (certificate: X509Certificate): boolean =>
+    !(skip ?? [...memberHosts].some((host) => isValidFor(certificate, host)));
+  const network = networkWith(await open(context, settings, checksSource), {
+    reusePort,
+    // The member list cannot downgrade a member that has only TLS URLs. An address from a peer's hello has no scheme.
+    usesTls: ({ tls }) => allTls || (tls ?? someTls),
+  });
+  return {
+    ...network,
+    connect(address, timeoutMs) {
+      memberHosts.add(hostOf(address));
+      return network.connect(address, timeoutMs);
+    },
+  };
+}
+
+async function open(
+  context: Context,
+  settings: TlsSettings,
+  checksSource?: CertificatePolicy["checksSource"],
+): Promise<Encryption> {
+  const { options, logger } = context;
+  const { certFile, keyFile, trustedCaFile } = settings;
+  const isPeer = settings.side === "peer";
+  const common = {
+    logger,
+    context: protocolSettings(options),
+    side: settings.side,
+    ...(isPeer ? { exchangesRejections: true } : { protocols: ["h2", "http/1.1"] }),
+  };
+  const outgoing = isPeer
+    ? { clientCertFile: options.peerClientCertFile, clientKeyFile: options.peerClientKeyFile }
+    : {};
+  const encryption = settings.isAuto
+    ? new Encryption(await selfSigned(context, settings), { ...common, skipsVerification: true })
+    : new Encryption(
+        { certFile, keyFile, trustedCaFile, ...outgoing },
+        {
+          ...common,
+          clientCertAuth: settings.clientCertAuth ?? false,
+          policy: policyOf(settings, logger, checksSource),
+        },
+      );
+  context.opened.push(encryption);
+  return encryption;
+}
+
+function policyOf(
+  { crlFile, commonNames, hostnames }: TlsSettings,
+  logger: Logger,
+  checksSource: CertificatePolicy["checksSource"],
+): CertificatePolicy | undefined {
+  if ((crlFile ?? commonNames[0] ?? hostnames[0] ?? checksSource) === undefined) return undefined;
+  const revoked = crlFile === undefined ? null : new RevocationList(resolve(crlFile));
+  const problem = revoked?.problem([]);
+  if (problem) logger.warn({}, problem);
+  return { revoked, commonNames, hostnames, ...(checksSource === undefined ? {} : { checksSource }) };
+}
+
+async function selfSigned(
+  { options, logger, opened }: Context,
+  { side, listenUrls }: TlsSettings,
+): Promise<{ certFile: string; keyFile: string }> {
+  const { keepSelfSigned } = await import("./self-signed.ts");
+  const advertised = side === "peer" ? options.initialAdvertisePeerUrls : options.advertiseClientUrls;
+  const files = await keepSelfSigned({
+    directory: resolve(options.dataDir, "fixtures", side),
+    hosts: [...new Set(hostsOf([...listenUrls, ...advertised]))],
+    years: options.selfSignedCertValidity ?? 1,
+    logger,
+  });
+  opened.push(files);
+  return files;
+}
+
+function hostsOf(urls: readonly string[]): string[] {
+  return urls.map(readAddress).flatMap((address) => (typeof address === "string" ? [] : hostOf(address)));
+}
+
+function hostOf({ host, path }: Address): string {
+  return path === undefined ? host : socketHostName(path);
+}

@@ -1,0 +1,54 @@
+/**
+ * The questions a leader answers for other members, with their arguments checked: they come from the network.
+ */
+import type { MemberId } from "../../environment.ts";
+import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
+import type { MemberChange } from "./interface.ts";
+import type { LeaderCalls } from "./leader-calls.ts";
+import { type Answer, Operation } from "./peer-rpc.ts";
+
+/** @param calls is not called before the first request */
+export function leaderAnswers(calls: () => LeaderCalls): ReadonlyMap<number, Answer> {
+  /** A question is passed on once only: a member that does not lead says so. */
+  const asLeader =
+    (answer: (args: Record<string, unknown>, from: MemberId) => Promise<unknown>): Answer =>
+    (args, from) => {
+      if (!calls().leads) return Promise.reject(etcdErrors.notLeader());
+      return answer((args ?? {}) as Record<string, unknown>, from);
+    };
+  return new Map<number, Answer>([
+    [
+      Operation.renewLease,
+      asLeader(async ({ id, ids, epoch }, from) =>
+        Array.isArray(ids)
+          ? await calls().renewForwarded(ids.map(toId), from, epoch)
+          : await calls().renewAlone(toId(id)),
+      ),
+    ],
+    [Operation.leaseTimeToLive, asLeader(async ({ id }) => await calls().leaseTimeToLive(toId(id)))],
+    [
+      Operation.changeMembership,
+      asLeader(async (args) => (await calls().changeMembership(toChange(args))).member.id.toString()),
+    ],
+  ]);
+}
+
+function malformed(what: string): QuorateError {
+  return new QuorateError("MALFORMED_REQUEST", GrpcStatus.invalidArgument, `malformed request from a member: ${what}`);
+}
+
+function toId(value: unknown): bigint {
+  if (typeof value === "string" && /^-?\d{1,20}$/.test(value)) return BigInt(value);
+  throw malformed(`id ${String(value)}`);
+}
+
+function toChange(args: Record<string, unknown>): MemberChange {
+  const { type, id, peerUrls, learner } = args;
+  if (type === "remove" || type === "promote") return { type, id: toId(id) };
+  const urls: unknown[] = Array.isArray(peerUrls) ? peerUrls : [];
+  if (type === "add" && urls.length > 0 && urls.every((url) => typeof url === "string")) {
+    return { type, peerUrls: urls, learner: learner === true };
+  }
+  throw malformed(`change ${String(type)}`);
+}

@@ -1,0 +1,192 @@
+/**
+ * The way of a command from its caller into the log: gathered for a turn, then proposed to the own engine by a leader, or
+ * forwarded to the leader by everybody else; and a leader's way for the batches that others forward to it.
+ */
+
+import type { Clock, GroupId, MemberId } from "../../environment.ts";
+import { PendingMap } from "../../shared/collections/pending-map.ts";
+import type { Input, Refusal, Status } from "../consensus/engine.ts";
+import { FrameKind, type Transport } from "../peers/transport.ts";
+import type { CommandResult } from "../state-machine/keyspace.ts";
+import { type BatchName, batchWeight, decodeForward, encodeBatch, type Forwarded, forwardHeader } from "./batch.ts";
+import type { ProposeOptions } from "./interface.ts";
+import type { ReplicaOptions } from "./options.ts";
+import { Forwards, Proposals } from "./proposals.ts";
+import { decodeWatcherHint, WatcherHint } from "./watcher-hint.ts";
+
+/** After a refusal that time can mend (too many uncommitted bytes): wait for acknowledgements before trying again. */
+const PROPOSE_AGAIN_MS = 5;
+
+interface QueuedForward {
+  readonly type: "forwarded";
+  readonly from: MemberId;
+  readonly forwarded: Forwarded;
+  readonly order: number;
+  readonly deadline: number;
+}
+
+type Asked = { readonly type: "own"; readonly sequence: number } | QueuedForward;
+
+export interface IntakePorts {
+  readonly nextId: () => number;
+  readonly watchers: () => number;
+  readonly step: (input: Input) => void;
+}
+
+export class Intake {
+  readonly #self: MemberId;
+  /** Drawn at each start. */
+  readonly #boot: number;
+  readonly #group: GroupId;
+  readonly #transport: Transport;
+  readonly #ports: IntakePorts;
+  readonly #proposals: Proposals;
+  readonly #hint: WatcherHint;
+  readonly #forwards = new Forwards();
+  /** Taken from others, not in the log yet. Bounded, because each member limits what it forwards per call timeout. */
+  #forwarded: QueuedForward[] = [];
+  #nextOrder = 0;
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  readonly #asked = new PendingMap<Asked>();
+  #notBefore = 0;
+
+  constructor(options: ReplicaOptions, ports: IntakePorts) {
+    this.#self = options.memberId;
+    this.#clock = options.environment.clock;
+    this.#timeoutMs = options.callTimeoutMs;
+    this.#boot = options.environment.random.uint32();
+    this.#group = options.group;
+    this.#transport = options.transport;
+    this.#ports = ports;
+    this.#hint = new WatcherHint(options);
+    this.#proposals = new Proposals({ maxCommands: options.maxPendingCommands, maxBytes: options.maxPendingBytes });
+  }
+
+  /** Commands without an answer. */
+  get pending(): number {
+    return this.#proposals.count;
+  }
+
+  /** False: there are too many already. */
+  add(command: Uint8Array, done: (result: CommandResult) => void, deadline: number, options: ProposeOptions): boolean {
+    return this.#proposals.add(command, done, deadline, options);
+  }
+
+  /** A batch from another member: taken once, if it is meant for the epoch this member leads in. */
+  takeForward(from: MemberId, payload: Uint8Array, { role, epoch }: Status): void {
+    const present = decodeWatcherHint(payload);
+    if (present !== null) return this.#ports.step({ type: "watchers", peer: from, present });
+    const forwarded = decodeForward(payload);
+    if (forwarded === null || role !== "leader" || forwarded.epoch !== epoch) return;
+    if (!this.#forwards.take(epoch, from, forwarded.boot, forwarded.sequence)) return;
+    const deadline = this.#clock.now() + this.#timeoutMs;
+    this.#forwarded.push({ type: "forwarded", from, forwarded, order: this.#nextOrder++, deadline });
+  }
+
+  /** The end of a turn: hands over about `allowance` bytes each of forwarded and of local commands. */
+  feed(status: Status, now: number, revision: number, allowance: number): void {
+    const { role, leader, epoch } = status;
+    this.#hint.update(status, this.#ports.watchers(), now);
+    this.#proposals.refuseOutdated(epoch, revision);
+    if (leader === 0n || now < this.#notBefore) return;
+    for (let left = allowance; role === "leader" && left > 0; ) {
+      const queued = this.#forwarded.shift();
+      if (queued === undefined) break;
+      left -= batchWeight(queued.forwarded.batch);
+      this.#propose(queued.forwarded.epoch, queued.forwarded.batch, queued);
+      this.#ports.step({ type: "awaited", peer: queued.from });
+    }
+    if (this.#proposals.hasWaiting) {
+      // Heartbeat responses queue behind the forwarded batches.
+      let left = allowance - (role === "leader" ? 0 : (this.#transport.link(leader)?.queuedBytes ?? 0));
+      while (left > 0 && this.#proposals.hasWaiting) {
+        const batch = this.#proposals.takeBatch(epoch, (sequence, all) => encodeBatch(this.#name(sequence), all));
+        if (batch !== null) left -= batchWeight(batch.bytes);
+      }
+    }
+    if (!this.#proposals.hasInFlight) return;
+    this.#proposals.sendUnsent(epoch, leader, ({ sequence, bytes }) => {
+      if (role === "leader") {
+        this.#propose(epoch, bytes, { type: "own", sequence });
+        return true;
+      }
+      return this.#transport.send(
+        leader,
+        this.#group,
+        FrameKind.forward,
+        [forwardHeader(epoch, this.#name(sequence)), bytes],
+        false,
+      );
+    });
+  }
+
+  /** The engine took a proposal. False: it was none of ours. */
+  accepted(id: number): boolean {
+    return this.#asked.delete(id);
+  }
+
+  /** The engine did not take a proposal. False: it was none of ours. */
+  refused(id: number, reason: Refusal, now: number): boolean {
+    const asked = this.#asked.get(id);
+    if (asked === undefined) return false;
+    this.#asked.delete(id);
+    this.#notBefore = now + PROPOSE_AGAIN_MS;
+    if (asked.type === "own") this.#proposals.withdraw(asked.sequence);
+    // Unless the epoch is over (then its member proposes it anew), a forwarded batch has to stay: a later one of the
+    // same member must not overtake it.
+    else if (reason !== "stale epoch" && reason !== "not leader") {
+      const later = this.#forwarded.findIndex(({ order }) => order > asked.order);
+      this.#forwarded.splice(later < 0 ? this.#forwarded.length : later, 0, asked);
+    }
+    return true;
+  }
+
+  /** Whether a batch was proposed here, since the start. */
+  isOwn({ proposer, boot }: BatchName): boolean {
+    return proposer === this.#self && boot === this.#boot;
+  }
+
+  applied(name: BatchName, results: readonly CommandResult[]): void {
+    if (this.isOwn(name)) this.#proposals.applied(name.sequence, results);
+  }
+
+  epochApplied(epoch: number): void {
+    this.#proposals.epochApplied(epoch);
+  }
+
+  outcomeLost(revision: number): void {
+    this.#proposals.outcomeLost(revision);
+  }
+
+  statusChanged({ role }: Status): void {
+    this.#notBefore = 0;
+    if (role !== "leader") this.#forwarded = [];
+  }
+
+  /** The link to a member is a new one: what went over the old one is sent again, in order. */
+  linkReplaced(peer: MemberId): void {
+    this.#proposals.linkReplaced(peer);
+    this.#hint.linkReplaced();
+  }
+
+  /** Answers what is overdue, and returns how many commands that were. */
+  expire(now: number, hasLeader: boolean, revision: number): number {
+    while ((this.#forwarded[0]?.deadline ?? now) < now) this.#forwarded.shift();
+    return this.#proposals.expire(now, hasLeader, revision);
+  }
+
+  stop(revision: number): void {
+    this.#proposals.stop(revision);
+  }
+
+  #propose(epoch: number, data: Uint8Array, asked: Asked): void {
+    const id = this.#ports.nextId();
+    this.#asked.set(id, asked);
+    this.#ports.step({ type: "propose", id, epoch, data });
+  }
+
+  #name(sequence: number): BatchName {
+    return { proposer: this.#self, boot: this.#boot, sequence };
+  }
+}

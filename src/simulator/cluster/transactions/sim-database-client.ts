@@ -1,0 +1,159 @@
+/** A program's way to a vault: calls over the simulated network, whose answers may be lost, and which may come again. */
+
+import { CallFailure, type Channel } from "../../../client/connection/channel.ts";
+import type { CallOptions } from "../../../client/connection/store.ts";
+import type {
+  Branch,
+  BranchStatus,
+  Participant,
+  PreparedVote,
+  TransactionRecords,
+} from "../../../client/transactions/participant.ts";
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import type { ProgramLife } from "../client-processes/client-process.ts";
+import { networkDialler } from "../client-processes/network-channel.ts";
+import { VAULT_PORT } from "./sim-database.ts";
+import { type VaultAnswer, type VaultRequest, vaultMethod } from "./sim-database-protocol.ts";
+import type { Balance, Share } from "./sim-database-state.ts";
+
+/** What `tx.on(vault)` gives. */
+export interface VaultHandle {
+  get(accounts: readonly string[]): Promise<ReadonlyMap<string, Balance>>;
+  put(account: string, balance: Balance): Promise<void>;
+}
+
+/** What befalls its calls beside what befalls the network. */
+export interface VaultCallFaults {
+  /** Whether the next request or response is lost. */
+  loses(): boolean;
+  /** A request has left: it may come again. */
+  sent(request: Uint8Array): void;
+  /** May delay the update, so that those of one protocol round do not all leave at once. */
+  beforeRecordUpdate(): Promise<void>;
+}
+
+const CALL_MS = 2_000;
+const DIAL_MS = 1_000;
+
+export class VaultParticipant implements Participant<VaultHandle> {
+  readonly name: string;
+  readonly records: TransactionRecords = {
+    ready: async () => undefined,
+    read: async (name, call) => recordsOf(await this.#call({ do: "readRecord", name }, call)).get(name) ?? null,
+    replace: async (name, expected, next, call) => {
+      if (expected !== null) await this.#faults.beforeRecordUpdate();
+      return (await this.#call({ do: "replaceRecord", name, expected, next }, call)).is === "done";
+    },
+    delete: async (names, call) => void (await this.#call({ do: "deleteRecords", names }, call)),
+    list: async (call) => recordsOf(await this.#call({ do: "listRecords" }, call)),
+  };
+  readonly #life: ProgramLife;
+  readonly #faults: VaultCallFaults;
+  #channel: Promise<Channel> | null = null;
+
+  constructor(name: string, life: ProgramLife, faults: VaultCallFaults) {
+    this.name = name;
+    this.#life = life;
+    this.#faults = faults;
+  }
+
+  async begin(name: string): Promise<Branch<VaultHandle>> {
+    const reads = new Map<string, string | null>();
+    const writes = new Map<string, Balance>();
+    const share = (): Share => ({ reads: [...reads], writes: [...writes] });
+    return {
+      handle: {
+        get: async (accounts) => {
+          const answer = await this.#call({ do: "read", accounts });
+          const found = new Map(answer.is === "balances" ? answer.balances : []);
+          for (const account of accounts) {
+            const by = found.get(account)?.by ?? null;
+            if (reads.has(account) && reads.get(account) !== by) throw conflict(`${account} was changed meanwhile`);
+            reads.set(account, by);
+            const written = writes.get(account);
+            if (written !== undefined) found.set(account, written);
+          }
+          return found;
+        },
+        put: async (account, balance) => void writes.set(account, balance),
+      },
+      prepare: async (call): Promise<PreparedVote> => {
+        await this.#call({ do: "prepare", name, share: share() }, call);
+        return "yes";
+      },
+      commitAlone: async (call) => {
+        try {
+          await this.#call({ do: "commitAlone", name, share: share() }, call);
+        } catch (error) {
+          if (!(error instanceof CallFailure) || !error.mayHaveArrived) throw error;
+          throw new QuorateError("OUTCOME_UNKNOWN", GrpcStatus.unknown, `${this.name} did not answer`, {
+            cause: error,
+          });
+        }
+      },
+      rollback: async () => undefined,
+    };
+  }
+
+  async commit(name: string, call: CallOptions): Promise<void> {
+    await this.#call({ do: "commit", name, by: this.#life.name }, call);
+  }
+
+  async abort(name: string, call: CallOptions): Promise<void> {
+    await this.#call({ do: "abort", name, by: this.#life.name }, call);
+  }
+
+  async status(name: string, call: CallOptions): Promise<BranchStatus> {
+    return (await this.inDoubt(call)).includes(name) ? "prepared" : "unknown";
+  }
+
+  async inDoubt(call: CallOptions): Promise<readonly string[]> {
+    const answer = await this.#call({ do: "inDoubt" }, call);
+    return answer.is === "in doubt" ? answer.names : [];
+  }
+
+  async #call(request: VaultRequest, { signal, timeoutMs = CALL_MS }: CallOptions = {}): Promise<VaultAnswer> {
+    const channel = await this.#connected();
+    const call = { timeoutMs: Math.min(timeoutMs, CALL_MS), ...(signal === undefined ? {} : { signal }) };
+    // One without a promise is asked for once: who asks again can't tell what came of the first.
+    if (request.do !== "commitAlone") this.#faults.sent(vaultMethod.encode(request));
+    const answer = this.#faults.loses() ? null : await channel.call(vaultMethod, request, call);
+    if (answer === null || this.#faults.loses()) {
+      const message = `${this.name} did not respond`;
+      throw new CallFailure("UNAVAILABLE", GrpcStatus.unavailable, message, { mayHaveArrived: true });
+    }
+    if (answer.is === "refused") throw conflict(`${this.name}: ${answer.why}`);
+    return answer;
+  }
+
+  #connected(): Promise<Channel> {
+    this.#channel ??= this.#dial();
+    return this.#channel;
+  }
+
+  async #dial(): Promise<Channel> {
+    const forget = (): void => {
+      this.#channel = null;
+    };
+    const { network, clock, keepalive } = this.#life;
+    try {
+      const channel = await networkDialler({ host: this.name, port: VAULT_PORT }, { network, clock, keepalive }).dial(
+        DIAL_MS,
+      );
+      channel.onLost(forget);
+      return channel;
+    } catch (error) {
+      forget();
+      const message = `${this.name} can't be reached`;
+      throw new CallFailure("UNAVAILABLE", GrpcStatus.unavailable, message, { cause: error, mayHaveArrived: false });
+    }
+  }
+}
+
+function recordsOf(answer: VaultAnswer): ReadonlyMap<string, string> {
+  return new Map(answer.is === "records" ? answer.records : []);
+}
+
+function conflict(message: string): QuorateError {
+  return new QuorateError("CONFLICT", GrpcStatus.aborted, message, { retryable: true });
+}

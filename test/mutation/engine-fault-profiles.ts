@@ -1,0 +1,73 @@
+/**
+ * Lives of bare engines in which a defect's situation is common: as the seed draws them, with more of what is needed. Neither
+ * when anything happens is said here, nor to whom.
+ */
+
+import type { SwarmPlan } from "../../src/server/consensus/testing/swarm-plan.ts";
+import type { OrdealName } from "../../src/server/consensus/testing/targeted.ts";
+
+export type EngineHabitatName =
+  | "lost writes"
+  | "stalled disks"
+  | "leases at their ends"
+  | "reads of old leaders"
+  | "tails of old leaders"
+  | "members that change";
+
+const habitats: Readonly<Record<EngineHabitatName, (plan: SwarmPlan) => SwarmPlan>> = {
+  /** Disks lose what they had acknowledged. Six of seven plans have none of that: small clusters could not bear it. */
+  "lost writes": (plan) => ({ ...plan, members: 3 + (plan.members % 3), damage: true, phase2: null }),
+
+  /** Nothing but disks is slow or hangs, so that a leader stays one for as long as its own does. */
+  "stalled disks": (plan) => ({
+    ...plan,
+    members: 2 + (plan.members % 3),
+    joiners: 0,
+    partitions: false,
+    crashes: false,
+    pauses: false,
+    slowDisks: true,
+    reconfigurations: false,
+    transfers: false,
+    damage: false,
+    steps: 100,
+    ordeals: [],
+    phase2: null,
+  }),
+
+  "leases at their ends": (plan) => ({
+    ...undergoing(plan, ["forgottenPromises", "lateAnswers", "lateHandOver"]),
+    leaseReads: true,
+  }),
+  "reads of old leaders": (plan) => ({ ...undergoing(plan, ["lateAnswers", "unawareLeader"]), leaseReads: false }),
+  "tails of old leaders": (plan) => undergoing(plan, ["figureEight", "tornReturn"]),
+  "members that change": (plan) => ({
+    ...undergoing(plan, ["hastyChanges", "changeOfGuard"]),
+    joiners: 2,
+    reconfigurations: true,
+  }),
+};
+
+/** Groups that go from one of these ordeals to the next; most plans have few of a kind, or none. */
+function undergoing(plan: SwarmPlan, ordeals: readonly OrdealName[]): SwarmPlan {
+  return {
+    ...plan,
+    members: 3 + (plan.members % 3),
+    joiners: 0,
+    reconfigurations: false,
+    damage: false,
+    steps: 80,
+    ordeals,
+    ordealRate: 0.15,
+    phase2: null,
+  };
+}
+
+export function isOfEngines(habitat: string): habitat is EngineHabitatName {
+  return Object.hasOwn(habitats, habitat);
+}
+
+/** @param habitat others than those of engines change nothing */
+export function livedIn(habitat: string, plan: SwarmPlan): SwarmPlan {
+  return isOfEngines(habitat) ? habitats[habitat](plan) : plan;
+}

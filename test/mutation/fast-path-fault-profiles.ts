@@ -1,0 +1,88 @@
+/** Fault profiles in which one optimization is always active, with the faults that expose its mistakes. */
+import { withHandoffs, withWork } from "../../src/simulator/cluster/plan/draw-work.ts";
+import { type Habitat, QUIET } from "./fault-profile.ts";
+
+export type FastPathHabitatName = "reused segments" | "direct writes" | "trimmed logs" | "paced watches" | "handoffs";
+
+const KIB = 1024;
+const NEVER = 100_000;
+
+export const fastPathHabitats: Readonly<Record<FastPathHabitatName, Habitat>> = {
+  /** Nearly every entry starts a segment and syncs are slow, so a crash often interrupts a reuse. */
+  "reused segments": {
+    faults: ["crash", "kill", "crashLoop"],
+    members: [1, 1],
+    forMs: [3_000, 5_000],
+    shape: ({ cluster, workload, ...plan }, random) => ({
+      ...plan,
+      cluster: {
+        ...cluster,
+        snapshotCount: 2 + random.below(3),
+        historyBudgetBytes: 10 * KIB,
+        quotaBytes: 64 << 20,
+        syncMs: 10,
+        tuning: { ...cluster.tuning, segmentBytes: 4 * KIB, segmentReuse: { batchBytes: 0, busyMs: 30_000 } },
+      },
+      workload: { ...workload, ...QUIET, clients: 2, keys: 3, thinkMs: 15, valueBytes: 3_000 },
+    }),
+  },
+
+  /** Batches of several blocks, many short writes, and no snapshot that would cover a damaged batch. */
+  "direct writes": {
+    faults: ["crash", "crashAll", "kill", "fullDisk"],
+    members: [1, 2],
+    forMs: [1_500, 3_000],
+    shape: ({ cluster, workload, ...plan }) => ({
+      ...plan,
+      cluster: {
+        ...cluster,
+        snapshotCount: NEVER,
+        directIo: { bufferBytes: 32 * KIB, alignmentBytes: 4 * KIB, shortWriteChance: 0.5, ownsThread: true },
+        tuning: { ...cluster.tuning, segmentBytes: 64 * KIB, snapshotLogBytes: 64 << 20 },
+      },
+      workload: { ...workload, ...QUIET, clients: 3, thinkMs: 60, valueBytes: 3_000 },
+    }),
+  },
+
+  /** Members join a cluster that has trimmed its log and has no snapshot. */
+  "trimmed logs": {
+    faults: ["addLearner", "addVoter", "kill"],
+    members: [1, 3],
+    forMs: [1_500, 3_000],
+    shape: ({ cluster, workload, ...plan }, random) => ({
+      ...plan,
+      cluster: {
+        ...cluster,
+        snapshotCount: NEVER,
+        tuning: { ...cluster.tuning, catchUpBytes: random.below(KIB), snapshotLogBytes: 64 << 20 },
+      },
+      workload: { ...workload, ...QUIET, thinkMs: 60 },
+    }),
+  },
+
+  /** Many watchers, whose events are always delayed for a long time. */
+  "paced watches": {
+    faults: [],
+    members: [1, 1],
+    forMs: [2_000, 4_000],
+    shape: ({ cluster, workload, ...plan }) => ({
+      ...plan,
+      cluster: { ...cluster, watchPaceMsPerWatcher: 20 },
+      workload: { ...workload, ...QUIET, clients: 2, thinkMs: 60, watchers: 8 },
+    }),
+  },
+
+  /** Steady flows of single messages to waiting consumers, which often lose a message when its visibility timeout ends. */
+  handoffs: {
+    faults: [],
+    members: [1, 1],
+    forMs: [3_000, 5_000],
+    shape: (plan) => {
+      const { recipes, ...rest } = withWork(plan);
+      if (recipes === null || recipes.work === null) return { ...rest, recipes };
+      const work = { ...recipes.work, visibilityMs: 150, failing: 0.3, attempts: 5 };
+      const faults = recipes.faults.filter((_, at) => at % 4 === 0);
+      return { ...rest, recipes: withHandoffs({ ...recipes, recipes: ["queue"], work, faults }) };
+    },
+  },
+};

@@ -1,0 +1,605 @@
+/**
+ * Kinds of life: a plan as its seed drew it, but with more of what some defects need. None says when anything happens, or
+ * to whom; that stays with the seed. What a plain plan has in one run of ten is thus in most, and a hunt is ten times
+ * shorter.
+ */
+import { SeededRandom } from "../../src/server/consensus/random.ts";
+import { drawPlan } from "../../src/simulator/cluster/plan/draw.ts";
+import { withRecipes } from "../../src/simulator/cluster/plan/draw-recipes.ts";
+import { drawCutAtDecision, withTransactions } from "../../src/simulator/cluster/plan/draw-transactions.ts";
+import { withWork } from "../../src/simulator/cluster/plan/draw-work.ts";
+import type { ClusterPlan, Plan } from "../../src/simulator/cluster/plan/plan.ts";
+import {
+  CLUSTER,
+  type ProgramFault,
+  type ProgramFaultKind,
+  type RecipeName,
+  type RecipePlan,
+} from "../../src/simulator/cluster/plan/recipe-plan.ts";
+import type { TransactionName } from "../../src/simulator/cluster/plan/transaction-plan.ts";
+import type { WorkName } from "../../src/simulator/cluster/plan/work-plan.ts";
+import type { OperationMix, WorkloadPlan } from "../../src/simulator/cluster/plan/workload-plan.ts";
+import { type FastPathHabitatName, fastPathHabitats } from "./fast-path-fault-profiles.ts";
+import { type Habitat, QUIET } from "./fault-profile.ts";
+
+export type HabitatName =
+  | FastPathHabitatName
+  | "any life"
+  | "calls"
+  | "power failures"
+  | "rotten disks"
+  | "rotten logs"
+  | "short logs"
+  | "failing syncs"
+  | "full disks"
+  | "leaders that fall"
+  | "impatient members"
+  | "late members"
+  | "broken transfers"
+  | "slow snapshots"
+  | "changing members"
+  | "broken links"
+  | "leases"
+  | "moved leaders"
+  | "moved leaders of five"
+  | "ends of leases"
+  | "watches"
+  | "quiet watches"
+  | "paused watches"
+  | "recipes"
+  | "lost answers"
+  | "late answers"
+  | "pauses"
+  | "queues"
+  | "lines"
+  | "tasks"
+  | "schedules"
+  | "transfers"
+  | "lost sessions"
+  | "busy transfers"
+  | "busy sagas"
+  | "three-phase"
+  | "sagas";
+
+const mixOf = (plan: Plan, mix: Partial<OperationMix>): Plan => ({
+  ...plan,
+  workload: { ...plan.workload, mix: { ...plan.workload.mix, ...mix } },
+});
+
+const falls = ["crash", "kill", "stop", "pause", "isolate", "transfer", "partition"] as const;
+
+const habitats: Readonly<Record<HabitatName, Habitat>> = {
+  "any life": {},
+  ...fastPathHabitats,
+
+  /** What clients ask for matters, and little else happens. */
+  calls: {
+    faults: ["kill", "crash"],
+    forMs: [1_500, 3_000],
+    shape: (plan, random) =>
+      mixOf(
+        {
+          ...plan,
+          faults: random.chance(0.5) ? [] : plan.faults,
+          workload: { ...plan.workload, thinkMs: 30, keys: 3 + random.below(8) },
+        },
+        { range: 2, history: 2, deleteRange: 3, compareAndSet: 4, multi: 6, compact: random.below(2) },
+      ),
+  },
+
+  "power failures": {
+    faults: ["crash", "crashAll", "crashLoop", "kill", "failingSync", "slowDisk", "isolate"],
+    shape: (plan, random) => smallFiles(plan, random),
+  },
+
+  "rotten disks": {
+    faults: ["bitRot", "misdirectedWrite", "lostFile", "crash", "kill", "isolate"],
+    members: [3, 5],
+    shape: (plan, random) => smallFiles(plan, random),
+  },
+
+  /** Disks that rot again and again under logs of few and large batches, while little else happens. */
+  "rotten logs": {
+    faults: ["bitRot"],
+    members: [3, 3],
+    forMs: [1_500, 3_000],
+    shape: (plan, random) => inShortFiles(smallFiles(plan, random), { thinkMs: 100, valueBytes: 600 }),
+  },
+
+  /** Nearly each entry begins a file, so that a snapshot, which takes as long as some writes, lets files go all the time. */
+  "short logs": {
+    faults: ["crash", "crashAll", "kill"],
+    members: [1, 3],
+    forMs: [1_500, 3_000],
+    shape: (plan, random) => {
+      const cluster = { ...plan.cluster, snapshotCount: 5 + random.below(10), snapshotCatchupEntries: 0, syncMs: 10 };
+      return inShortFiles({ ...plan, cluster }, { thinkMs: 30, valueBytes: 3_000 });
+    },
+  },
+
+  /** Disks on which syncs fail, and members that start again from what is there. */
+  "failing syncs": {
+    faults: ["failingSync", "crash"],
+    members: [2, 3],
+    forMs: [1_500, 3_000],
+    shape: (plan, random) => inShortFiles(smallFiles(plan, random), { thinkMs: 30, valueBytes: 600 }),
+  },
+
+  "full disks": {
+    faults: ["fullDisk", "crash", "kill"],
+    members: [2, 4],
+    shape: (plan, random) => {
+      const { cluster, workload } = smallFiles(plan, random);
+      return { ...plan, cluster, workload: { ...workload, valueBytes: 600 } };
+    },
+  },
+
+  "leaders that fall": {
+    faults: [...falls, "mangle"],
+    members: [3, 5],
+    shape: (plan) => ({ ...plan, workload: { ...plan.workload, thinkMs: 30, readers: 1 } }),
+  },
+
+  /** Members that give calls up long before there is a leader again, and clients that would wait. */
+  "impatient members": {
+    faults: ["kill", "isolate", "crash", "partition", "crashAll"],
+    members: [2, 3],
+    forMs: [1_500, 3_000],
+    shape: (plan) => ({
+      ...plan,
+      cluster: { ...plan.cluster, tuning: { ...plan.cluster.tuning, callTimeoutMs: 50 } },
+      workload: { ...plan.workload, ...QUIET, clients: 6, thinkMs: 30, patienceMs: 8_000 },
+    }),
+  },
+
+  /** Members that are away while others go on, and are brought forward by snapshots. */
+  "late members": {
+    faults: ["isolate", "partition", "pause", "kill", "transfer", "slowLink", "slowDisk", "resetLinks", "addLearner"],
+    members: [3, 4],
+    forMs: [1_500, 4_000],
+    shape: (plan, random) => {
+      const { cluster, workload } = plan;
+      return {
+        ...plan,
+        cluster: {
+          ...cluster,
+          snapshotCount: 5 + random.below(10),
+          snapshotCatchupEntries: random.below(10),
+          historyBudgetBytes: 20 << 10,
+          tuning: { ...cluster.tuning, snapshotChunkBytes: 512 + random.below(1_024) },
+        },
+        workload: { ...workload, thinkMs: 60, keys: 20, valueBytes: 600, watchers: Math.max(1, workload.watchers) },
+      };
+    },
+  },
+
+  /** As late members; their snapshots come in many pieces, which are sent again early, and are soon given up for newer ones. */
+  "broken transfers": {
+    faults: ["pause", "kill"],
+    members: [3, 3],
+    forMs: [2_000, 4_000],
+    shape: (plan, random) => {
+      const { cluster } = plan;
+      const tuning = { snapshotChunkBytes: 100 + random.below(100), snapshotResendMs: 20, catchUpBytes: 0 };
+      return withSnapshots(
+        {
+          ...plan,
+          cluster: { ...cluster, maxDelayMs: cluster.electionMs / 20, tuning: { ...cluster.tuning, ...tuning } },
+        },
+        random,
+        { clients: 5, thinkMs: 30, keys: 8, historyBudgetBytes: 4 << 10 },
+      );
+    },
+  },
+
+  /** Many writes while a snapshot is written, and members that start from it. */
+  "slow snapshots": {
+    faults: ["kill", "isolate"],
+    members: [3, 3],
+    forMs: [1_500, 3_000],
+    shape: (plan, random) =>
+      withSnapshots({ ...plan, cluster: { ...plan.cluster, writeMs: 5 } }, random, {
+        clients: 6,
+        thinkMs: 15,
+        keys: 20,
+        historyBudgetBytes: 20 << 10,
+      }),
+  },
+
+  "changing members": {
+    faults: ["addLearner", "addVoter", "remove", "replace", "transfer", "kill", "crash", "isolate"],
+    members: [1, 3],
+    shape: (plan, random) => ({
+      ...plan,
+      cluster: { ...plan.cluster, snapshotCount: 5 + random.below(20), snapshotCatchupEntries: random.below(10) },
+    }),
+  },
+
+  "broken links": {
+    faults: [
+      "partition",
+      "oneWayPartition",
+      "isolate",
+      "cutLink",
+      "flapping",
+      "resetLinks",
+      "forgottenLinks",
+      "slowLink",
+      "pause",
+      "crash",
+    ],
+    members: [2, 4],
+    forMs: [2_000, 6_000],
+    shape: (plan) => ({ ...plan, workload: { ...plan.workload, thinkMs: 30 } }),
+  },
+
+  leases: {
+    faults: [...falls, "migrate", "slowDisk", "clockRate"],
+    members: [2, 4],
+    forMs: [5_000, 12_000],
+    shape: (plan, random) => ({
+      ...plan,
+      // Some last as long as leases live.
+      faults: plan.faults.map((fault) => ({
+        ...fault,
+        forMs: (random.chance(0.3) ? 1_000 / plan.cluster.electionMs : 1) * fault.forMs,
+      })),
+      workload: {
+        ...plan.workload,
+        clients: 1,
+        watchers: 0,
+        readers: 4,
+        leaseholders: 6,
+        lockers: 2,
+        patienceMs: random.chance(0.3) ? 8_000 : 1_000,
+      },
+    }),
+  },
+
+  "moved leaders": movedLeaders(3),
+  "moved leaders of five": movedLeaders(5),
+
+  /** Many leases that end, on disks that take long to write that down. */
+  "ends of leases": {
+    faults: [],
+    members: [1, 3],
+    forMs: [6_000, 10_000],
+    shape: (plan) => ({
+      ...plan,
+      cluster: { ...plan.cluster, syncMs: plan.cluster.electionMs / 4 },
+      workload: {
+        ...plan.workload,
+        ...QUIET,
+        clients: 1,
+        thinkMs: 400,
+        leaseholders: 20,
+        leaseSteps: 4,
+        patienceMs: 3_000,
+      },
+    }),
+  },
+
+  watches: {
+    faults: ["kill", "isolate", "pause", "clientCut", "slowDisk"],
+    forMs: [2_000, 6_000],
+    shape: (plan, random) =>
+      mixOf(
+        {
+          ...plan,
+          cluster: { ...plan.cluster, snapshotCount: 5 + random.below(20), snapshotCatchupEntries: random.below(5) },
+          workload: { ...plan.workload, watchers: 8, readers: 0, leaseholders: 0, lockers: 0, thinkMs: 30 },
+        },
+        { deleteRange: 2, multi: 3, compact: 1 },
+      ),
+  },
+
+  /** So few changes that streams whose clients do not read are filled by what says that there is nothing new. */
+  "quiet watches": {
+    faults: [],
+    members: [1, 1],
+    forMs: [1_500, 4_000],
+    shape: (plan) => ({
+      ...plan,
+      cluster: { ...plan.cluster, watchProgressIntervalMs: 100 },
+      workload: {
+        ...plan.workload,
+        ...QUIET,
+        clients: 2,
+        thinkMs: 400,
+        watchers: 16,
+      },
+    }),
+  },
+
+  /** Members that stand still, and then hear at once of many watches that begin in the past, each a little elsewhere. */
+  "paused watches": {
+    faults: ["pause"],
+    members: [1, 2],
+    forMs: [3_000, 6_000],
+    shape: (plan) =>
+      mixOf(
+        { ...plan, workload: { ...plan.workload, ...QUIET, clients: 4, thinkMs: 30, valueBytes: 8, watchers: 20 } },
+        { compact: 0 },
+      ),
+  },
+
+  /** Programs that use locks, counters and the like. Members fall seldom: it is programs that matter. */
+  recipes: {
+    faults: ["kill", "isolate", "transfer", "clientCut"],
+    members: [1, 3],
+    forMs: [3_000, 6_000],
+    shape: (plan, random) => withRecipes(random.chance(0.5) ? { ...plan, faults: [] } : plan),
+  },
+
+  /** Programs that hold an office for a moment, again and again, and whose calls end before the answers come. */
+  "lost answers": {
+    faults: [],
+    members: [1, 3],
+    forMs: [3_000, 6_000],
+    shape: (plan, random) =>
+      withHolders(
+        plan,
+        ["ranked election", "counter"],
+        { thinkMs: 30, holdMs: 5, impatience: 0.6, timeoutMs: 500 },
+        ({ programs, ttlMs }) =>
+          Array.from({ length: Math.round(plan.durationMs / 150) }, () => ({
+            kind: random.chance(0.7) ? "slowWay" : "resetWays",
+            at: random.between(0, plan.durationMs),
+            forMs: random.between(100, 0.7 * ttlMs),
+            target: random.below(programs),
+            members: random.chance(0.4) ? ALL_MEMBERS : 1 + random.below(7),
+            amount: random.between(400, 1_500),
+          })),
+      ),
+  },
+
+  /** Programs whose sessions are renewed by answers that take long, and are cut off before the next renewal. */
+  "late answers": {
+    faults: [],
+    members: [1, 3],
+    forMs: [6_000, 12_000],
+    shape: (plan, random) =>
+      withHolders(
+        plan,
+        ["mutex", "election"],
+        { thinkMs: 150, holdMs: 2_000, impatience: 0, timeoutMs: 5_000 },
+        ({ programs, ttlMs }) =>
+          Array.from({ length: Math.round(plan.durationMs / ttlMs) }, () => {
+            const at = random.between(0, plan.durationMs);
+            const way = { target: random.below(programs), members: ALL_MEMBERS };
+            // Some renewals are still answered in it: a session believes in those.
+            const slowMs = random.between(0.3, 1.5) * ttlMs;
+            return [
+              { ...way, kind: "slowWay", at, forMs: slowMs, amount: random.between(0.13, 0.36) * ttlMs } as const,
+              { ...way, kind: "cutOff", at: at + slowMs, forMs: random.between(1, 2.5) * ttlMs, amount: 0 } as const,
+            ];
+          }).flat(),
+      ),
+  },
+
+  /** Programs that stand still for longer than their sessions live, while they hold something. */
+  pauses: {
+    faults: [],
+    members: [1, 2],
+    forMs: [6_000, 12_000],
+    shape: (plan, random) =>
+      withHolders(
+        plan,
+        ["mutex", "election"],
+        { thinkMs: 30, holdMs: 2_000, impatience: 0, timeoutMs: 2_000 },
+        ({ programs, ttlMs }) =>
+          Array.from({ length: Math.round((2 * plan.durationMs) / ttlMs) }, () => ({
+            kind: "pause",
+            at: random.between(0, plan.durationMs),
+            forMs: random.between(0.9, 1.8) * ttlMs,
+            target: random.below(programs),
+            members: 0,
+            amount: 0,
+          })),
+      ),
+  },
+
+  queues: working("queue"),
+  lines: working("lines"),
+  tasks: working("tasks"),
+  schedules: working("schedules"),
+  transfers: changing("transfers"),
+  sagas: changing("sagas"),
+  "busy transfers": busy("transfers"),
+  "busy sagas": busy("sagas"),
+  "three-phase": { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, threePhase: true }) },
+
+  /** Programs that are cut off in the midst of transfers, for longer than their sessions live, and go on. */
+  "lost sessions": {
+    ...changing("transfers"),
+    forMs: [5_000, 8_000],
+    shape: (plan, random) => {
+      const { recipes, ...rest } = changing("transfers").shape(plan, random);
+      if (recipes === null) return { ...rest, recipes };
+      const shortLived = { ...recipes, ttlMs: Math.min(recipes.ttlMs, 2_000) };
+      const cuts = Array.from({ length: 4 }, () => drawCutAtDecision(random, shortLived, plan.durationMs));
+      const far = recipes.faults.filter(({ kind }) => kind === "slowWay");
+      const faults = [...far, ...cuts].toSorted((one, other) => one.at - other.at);
+      return { ...rest, recipes: { ...shortLived, faults } };
+    },
+  },
+};
+
+/** Leaders that are paused while another is elected, and reconnect late; and lease holders that soon stop renewing. */
+function movedLeaders(members: number): Habitat {
+  return {
+    faults: [],
+    members: [members, members],
+    forMs: [10_000, 16_000],
+    shape: (plan, random) => {
+      const { electionMs } = plan.cluster;
+      const faults = Array.from({ length: Math.round(plan.durationMs / 2_500) }, () => ({
+        kind: "migrate" as const,
+        at: random.between(0, plan.durationMs),
+        forMs: electionMs * random.between(1.5, 6),
+        target: random.chance(0.6) ? ("leader" as const) : random.below(plan.cluster.members),
+        other: members < 5 ? 0 : random.below(members),
+        amount: electionMs * random.between(0, 1.5),
+      }));
+      return {
+        ...plan,
+        faults: faults.toSorted((one, other) => one.at - other.at),
+        workload: {
+          ...plan.workload,
+          ...QUIET,
+          clients: 1,
+          thinkMs: 400,
+          leaseholders: 16,
+          leaseSteps: 1,
+          // Who waits longer asks nobody who was moved a second time.
+          patienceMs: 400,
+        },
+      };
+    },
+  };
+}
+
+/** Programs that do this for each other. Members fall seldom. */
+function working(name: WorkName): Habitat {
+  return {
+    faults: ["kill", "isolate", "transfer", "clientCut"],
+    members: [1, 2],
+    forMs: [2_000, 4_000],
+    shape: (plan, random) => {
+      const { recipes, ...rest } = withWork(random.chance(0.5) ? { ...plan, faults: [] } : plan);
+      if (recipes === null || recipes.work === null) return { ...rest, recipes };
+      const only = { ...recipes, recipes: [name], thinkMs: 150 };
+      if (name === "tasks") return { ...rest, recipes: { ...only, holdMs: random.chance(0.5) ? 2 : 400 } };
+      if (name !== "queue") return { ...rest, recipes: only };
+      // Who holds messages for long loses them often.
+      const [holdMs, visibilityMs] = random.chance(0.5) ? [600, null] : [300, 150];
+      return { ...rest, recipes: { ...only, holdMs, work: { ...recipes.work, visibilityMs } } };
+    },
+  };
+}
+
+/** Programs that change several places together, far from the cluster, and die again and again; places fail, too. */
+function changing(name: TransactionName): Habitat & Required<Pick<Habitat, "shape">> {
+  return {
+    faults: [],
+    members: [1, 1],
+    forMs: [2_000, 4_000],
+    shape: (plan, random) => {
+      const { recipes, ...rest } = withTransactions(plan);
+      if (recipes === null || recipes.transactions === null) return { ...rest, recipes };
+      const { programs, transactions } = recipes;
+      const far = Array.from({ length: programs }, (_, target) => {
+        const amount = random.between(10, 150);
+        return { kind: "slowWay", at: 1, forMs: plan.durationMs, target, members: CLUSTER, amount } as const;
+      });
+      const ends = Array.from({ length: Math.round(plan.durationMs / 300) }, () => ({
+        kind: (["kill", "killVault", "resetWays"] as const)[random.below(3)] as ProgramFaultKind,
+        at: random.between(500, plan.durationMs),
+        forMs: random.between(10, 500),
+        target: random.below(programs),
+        members: CLUSTER,
+        amount: 0,
+      })).toSorted((one, other) => one.at - other.at);
+      const busy = {
+        vaults: 2,
+        accounts: 3,
+        atOnce: 4,
+        crossing: 0.4,
+        lost: 0.1,
+        repeated: 0.2,
+        timeoutMs: 2_000,
+        sweepMs: 300,
+      };
+      const changes = { recipes: [name], thinkMs: 30, holdMs: 50, transactions: { ...transactions, ...busy } };
+      return { ...rest, recipes: { ...recipes, ...changes, faults: [...far, ...ends] } };
+    },
+  };
+}
+
+/** As `changing`, without slow links or crashes, so that many more transactions overlap and finish. */
+function busy(name: TransactionName): Habitat {
+  const base = changing(name);
+  return {
+    ...base,
+    shape: (plan, random) => {
+      const { recipes, ...rest } = base.shape(plan, random);
+      return { ...rest, recipes: recipes && { ...recipes, faults: [] } };
+    },
+  };
+}
+
+/** Bit n stands for slot n. */
+const ALL_MEMBERS = 2 ** 16 - 1;
+
+/** Programs that hold one thing again and again, under faults of their own. */
+function withHolders(
+  plan: Plan,
+  names: readonly RecipeName[],
+  { timeoutMs, ...use }: Pick<RecipePlan, "thinkMs" | "holdMs" | "impatience"> & { readonly timeoutMs: number },
+  faultsOf: (recipes: RecipePlan) => readonly ProgramFault[],
+): Plan {
+  const drawn = withRecipes(plan);
+  const { recipes } = drawn;
+  if (recipes === null) return drawn;
+  const faults = faultsOf(recipes).toSorted((a, b) => a.at - b.at);
+  const store = { ...recipes.store, timeoutMs };
+  return { ...drawn, recipes: { ...recipes, ...use, store, recipes: names, names: 1, faults } };
+}
+
+export const habitatNames: readonly HabitatName[] = Object.keys(habitats) as HabitatName[];
+
+/** Segments and snapshots of few entries: what happens at their ends happens often. */
+function smallFiles(plan: Plan, random: SeededRandom): Plan {
+  const { cluster, workload } = plan;
+  return {
+    ...plan,
+    cluster: {
+      ...cluster,
+      snapshotCount: random.chance(0.7) ? 5 + random.below(30) : 100_000,
+      snapshotCatchupEntries: random.chance(0.6) ? 0 : random.below(10),
+      // A follower must be able to overtake clients that go on.
+      historyBudgetBytes: 10 << 10,
+      tuning: { ...cluster.tuning, segmentBytes: (random.chance(0.7) ? 4 : 64) << 10 },
+    },
+    workload: { ...workload, thinkMs: 30, watchers: 0, readers: 0 },
+  };
+}
+
+/** A snapshot every few entries, which are forgotten at once. */
+function withSnapshots(
+  plan: Plan,
+  random: SeededRandom,
+  use: Pick<WorkloadPlan, "clients" | "thinkMs" | "keys"> & Pick<ClusterPlan, "historyBudgetBytes">,
+): Plan {
+  const { historyBudgetBytes, ...asks } = use;
+  return {
+    ...plan,
+    cluster: { ...plan.cluster, snapshotCount: 5 + random.below(10), snapshotCatchupEntries: 0, historyBudgetBytes },
+    workload: { ...plan.workload, ...QUIET, ...asks, valueBytes: 600 },
+  };
+}
+
+/** Segments of the smallest size, and two clients that write this. */
+function inShortFiles(plan: Plan, { thinkMs, valueBytes }: Pick<WorkloadPlan, "thinkMs" | "valueBytes">): Plan {
+  const { cluster, workload } = plan;
+  return {
+    ...plan,
+    cluster: { ...cluster, historyBudgetBytes: 10 << 10, tuning: { ...cluster.tuning, segmentBytes: 4 << 10 } },
+    workload: { ...workload, ...QUIET, clients: 2, thinkMs, valueBytes },
+  };
+}
+
+/** The plan of a seed in a habitat. @param engine its name in `src/server/consensus/engines.ts` */
+export function planOf(seed: number, engine: string, name: HabitatName): Plan {
+  const { faults, members: sizes, forMs, shape }: Habitat = habitats[name];
+  const random = new SeededRandom(seed ^ 0x7a6f6f);
+  const members = sizes === undefined ? undefined : sizes[0] + random.below(sizes[1] - sizes[0] + 1);
+  const durationMs = forMs === undefined ? undefined : random.between(...forMs);
+  const plan = drawPlan(seed, {
+    engine,
+    ...(faults === undefined ? {} : { faults }),
+    ...(members === undefined ? {} : { members }),
+    ...(durationMs === undefined ? {} : { durationMs }),
+  });
+  return shape === undefined ? plan : shape(plan, random);
+}

@@ -1,0 +1,207 @@
+/** Locks, counters and the like: who holds, who is next, what counts once. */
+import type { Defect } from "../mutant.ts";
+
+const admission = "src/client/coordination/with-session.ts";
+const hold = "src/client/coordination/hold.ts";
+const holdState = "src/client/coordination/hold-state.ts";
+const line = "src/client/coordination/wait-queue.ts";
+const renewal = "src/client/session/renewal.ts";
+const settledWrites = "src/client/session/exactly-once-writer.ts";
+
+export const recipes: readonly Defect[] = [
+  {
+    name: "lock-without-lease-check",
+    room: "coordination",
+    what: "Who waits for a lock is let in when nobody is before it, though its own lease, and place, are long gone.",
+    source: "Jepsen, etcd 3.4.3 (2020); etcd-io/etcd#11456",
+    engine: "any",
+    habitat: "recipes",
+    patches: [
+      {
+        file: line,
+        text: "    const request = { compare: [isCreatedAt(place.key, place.revision)], success: reads, failure: [] };",
+        replacement: "    const request = { compare: [], success: reads, failure: [] };",
+      },
+      {
+        file: admission,
+        text: "    using wait = new Wait(clock, {}, whole, session);",
+        replacement: "    using wait = new Wait(clock, {}, whole);",
+      },
+      { file: hold, text: "    session.assertHeld();\n    assert(revision", replacement: "    assert(revision" },
+    ],
+  },
+  {
+    name: "predecessor-gone-is-turn",
+    room: "coordination",
+    what: "A waiter takes it for its turn that the one before it is gone, who may have given up without ever having held.",
+    source: "etcd-io/etcd#16221",
+    engine: "any",
+    habitat: "recipes",
+    patches: [
+      {
+        file: line,
+        text: "        await this.gone(ahead.key, view.revision, wait);\n        backoff.reset();",
+        replacement: "        await this.gone(ahead.key, view.revision, wait);\n        return place;",
+      },
+    ],
+  },
+  {
+    name: "writer-passes-writer",
+    room: "coordination",
+    what: "A writer waits for the readers before it, but not for writers: two write at once.",
+    source: "etcd-io/etcd#16221",
+    engine: "any",
+    habitat: "recipes",
+    patches: [
+      {
+        file: "src/client/coordination/read-write-lock.ts",
+        text: "prefix: writers, blocking: all, label",
+        replacement: "prefix: writers, blocking: readers, label",
+      },
+    ],
+  },
+  {
+    name: "release-deletes-anothers-key",
+    room: "coordination",
+    what: "A release deletes the key by its name, whoever has made it: repeated, it takes the office of the next.",
+    source: "redis.io, distributed locks: release only what is still one's own",
+    engine: "any",
+    habitat: "lost answers",
+    patches: [
+      {
+        file: settledWrites,
+        text: "    const request = { compare: [isSame], success: [deleteOp(key)], failure: [] };",
+        replacement: "    const request = { compare: [isSame].slice(1), success: [deleteOp(key)], failure: [] };",
+      },
+    ],
+  },
+  {
+    name: "released-before-told",
+    room: "coordination",
+    what: "A release deletes the key first and aborts the signal when that is done: meanwhile two hold it.",
+    source: "client/coordination/hold.ts",
+    engine: "any",
+    habitat: "recipes",
+    patches: [
+      {
+        file: holdState,
+        text: "      this.#over(why);\n",
+        replacement: "      this.#deletion ??= this.#source.drop().then(() => this.#over(why));\n",
+      },
+    ],
+  },
+  {
+    name: "session-counts-from-the-answer",
+    room: "coordination",
+    what: "A session counts its whole time from when a renewal was answered, not from when it left, with no margin: it ends too late.",
+    source: "Gray and Cheriton 1989, leases; etcd clientv3 lease.go, KeepAlive",
+    engine: "any",
+    habitat: "late answers",
+    patches: [
+      {
+        file: renewal,
+        text: "Math.max(this.heldUntil, sentAt + ttlMs - marginMs);",
+        replacement: "Math.max(this.heldUntil, this.#clock.now() + ttlMs - 0 * marginMs);",
+      },
+    ],
+  },
+  {
+    name: "holder-trusts-a-timer",
+    room: "coordination",
+    what: "Whether a lock is held is left to a timer: a process that was paused writes on before the timer has fired.",
+    source: "Kleppmann 2016, how to do distributed locking",
+    engine: "any",
+    habitat: "pauses",
+    patches: [
+      {
+        file: holdState,
+        text: "    return this.#source.lease.check() && this.#end === null;",
+        replacement: "    return this.#end === null;",
+      },
+    ],
+  },
+  {
+    name: "add-retried-blindly",
+    room: "coordination",
+    what: "A write whose answer was lost is sent again without a look whether it was made: an add counts twice.",
+    source: "Jepsen, jetcd 0.8.2",
+    engine: "any",
+    habitat: "recipes",
+    patches: [
+      {
+        file: settledWrites,
+        text: "if (this.#isOwn(kv, mark, before)) return kv.modRevision;",
+        replacement: "if (kv === null && wait.over) return 0;",
+      },
+    ],
+  },
+  {
+    name: "gate-not-moved",
+    room: "coordination",
+    what: "After a lost answer it is only looked whether the write was made: one that is still on its way comes later.",
+    source: "client/session/exactly-once-writer.ts; etcd-io/jetcd retries",
+    engine: "any",
+    habitat: "lost answers",
+    patches: [
+      {
+        file: settledWrites,
+        text: "const isFinal = wasAnswered || (await this.#tryMove());",
+        replacement: "const isFinal = true;",
+      },
+    ],
+  },
+  {
+    name: "place-not-left",
+    room: "coordination",
+    what: "Who gives up waiting keeps its place in the line: all behind it wait for one who will never come.",
+    source: "etcd-io/etcd#8626, keys of cancelled waiters",
+    engine: "any",
+    habitat: "recipes",
+    patches: [{ file: line, text: "      this.leave(place);\n      throw error;", replacement: "      throw error;" }],
+  },
+  {
+    name: "late-place-kept",
+    room: "coordination",
+    what: "Who gives up before it is known whether it got a place does not go back to leave it.",
+    source: "client/session/exactly-once-writer.ts",
+    engine: "any",
+    habitat: "lost answers",
+    patches: [
+      {
+        file: settledWrites,
+        text: "        if (settled.applied) await this.deleteIf(",
+        replacement: "        if (!settled.applied) await this.deleteIf(",
+      },
+    ],
+  },
+  {
+    name: "semaphore-lets-in-too-many",
+    room: "coordination",
+    what: "A semaphore lets in whoever comes while any permit is free, however many it wants.",
+    source: "client/coordination/semaphore.ts",
+    engine: "any",
+    habitat: "recipes",
+    patches: [
+      {
+        file: "src/client/coordination/semaphore.ts",
+        text: "        if (taken + wanted <= this.permits) return place;",
+        replacement: "        if (taken < this.permits) return place;",
+      },
+    ],
+  },
+  {
+    name: "guard-not-checked",
+    room: "coordination",
+    what: "A guarded write is made whether or not the lock is held still: a paused holder overwrites what the next one wrote.",
+    source: "Burrows 2006, Chubby's sequencers",
+    engine: "any",
+    habitat: "late answers",
+    patches: [
+      {
+        file: "src/client/coordination/guard.ts",
+        text: "isCreatedAt(key, Number(fence)));",
+        replacement: "isCreatedAt(key, Number(fence))).slice(this.#holds.length);",
+      },
+    ],
+  },
+];

@@ -1,0 +1,17 @@
+// `npm run check:layers`: fails on an import that breaks the layering, on a side effect in a pure module, and if there was nothing
+// to check.
+import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
+import { checkArrows } from "./imports.mjs";
+import { checkPurity } from "./purity.mjs";
+
+const root = dirname(dirname(fileURLToPath(import.meta.url)));
+const arrows = await checkArrows(root);
+const purity = checkPurity(root);
+const problems = [...arrows.problems, ...purity.problems];
+if (purity.files === 0) problems.push("no pure modules were found");
+for (const problem of problems) console.error(problem);
+console.log(
+  `layer check: ${arrows.modules} files, ${arrows.arrows} imports, ${purity.files} pure files, ${problems.length} problems`,
+);
+process.exitCode = problems.length > 0 ? 1 : 0;

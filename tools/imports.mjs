@@ -1,0 +1,130 @@
+// Which file imports which: reads every module under src/ with dependency-cruiser and checks the imports against the table in
+// layers.mjs. It must run from here, where TypeScript 6 is installed: without its parser dependency-cruiser reads
+// nothing, or misses type imports, and calls that a success.
+import { globSync } from "node:fs";
+import { join } from "node:path";
+import { cruise } from "dependency-cruiser";
+import { ENTRY_POINTS, MODULES, moduleOf, TEST_PACKAGES, THROUGH_PORTS } from "./layers.mjs";
+
+const TEST_CODE = "(\\.test\\.ts$|/testing/)";
+const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-no-pkg", "npm-unknown"];
+
+/**
+ * @param {string} root folder that holds src/
+ * @returns {Promise<{ problems: string[], modules: number, arrows: number }>} each problem is one line
+ */
+export async function checkArrows(root) {
+  const files = globSync("src/**/*.ts", { cwd: root }).map((file) => file.replaceAll("\\", "/"));
+  const { output } = await cruise(
+    ["src"],
+    {
+      baseDir: root,
+      validate: true,
+      ruleSet: { forbidden: rules() },
+      doNotFollow: { path: "node_modules" },
+      tsPreCompilationDeps: true,
+    },
+    {
+      extensions: [".ts", ".d.ts", ".js"],
+      exportsFields: ["exports"],
+      conditionNames: ["import", "types", "node", "default"],
+      bustTheCache: true,
+    },
+  );
+  const read = output.modules.filter(({ source }) => source.startsWith("src/") && source.endsWith(".ts"));
+  const problems = output.summary.violations.map(describe);
+  const seen = new Set(read.map(({ source }) => source));
+  for (const file of files) {
+    if (!seen.has(file)) problems.push(`${file}: dependency-cruiser did not read it, so its imports were not checked`);
+    const [, , inside] = file.split("/");
+    if (inside !== undefined && moduleOf(file) === undefined) {
+      problems.push(`${file}: its folder has no layer; add it to tools/layers.mjs`);
+    }
+  }
+  if (files.length === 0) problems.push(`there are no sources in ${join(root, "src")}`);
+  const arrows = read.reduce((sum, module) => sum + module.dependencies.length, 0);
+  if (files.length > 1 && arrows === 0) problems.push("no imports were found: the parser is not working");
+  return { problems, modules: read.length, arrows };
+}
+
+function describe({ rule, from, to, cycle }) {
+  const way = cycle === undefined ? to : cycle.map((step) => step.name ?? step).join(" -> ");
+  return `${from} -> ${way}: ${rule.name} (${EXPLAINED[rule.name] ?? "import only from lower layers; see tools/layers.mjs"})`;
+}
+
+const EXPLAINED = {
+  cycle: "imports must not form a cycle, type imports included",
+  "pure-node": "pure modules must not import Node built-ins",
+  "pure-npm": "pure modules must not import npm packages",
+  "through-ports": "this module must do I/O through the interfaces of environment.ts",
+  "test-package": "tests of pure modules may import node:* and fast-check only",
+  "dev-package": "shipped code may import only the dependencies of package.json",
+  "peer-package": "import only the types of a peer dependency, and load its code with loadPeer",
+  unresolved: "the import cannot be resolved",
+  "to-test": "shipped code must not import test code",
+  "client-to-server": "of the shipped client code, only client/api may import the server",
+  "queue-to-tasks": "queues, topics and their shared files must not import tasks or schedules",
+};
+
+function rules() {
+  const forbidden = (name, from, to) => ({ name, severity: "error", from, to });
+  const names = Object.keys(MODULES);
+  const pure = names.filter((name) => MODULES[name].pure);
+  const layerZero = `^src/(?!(?:${ENTRY_POINTS.join("|").replaceAll(".", "\\.")})$)[^/]+\\.ts$`;
+  const pureFiles = [...pure.map((name) => `^src/${name}/`), layerZero];
+  const throughPorts = { path: `^src/(${THROUGH_PORTS.join("|")})/`, pathNot: TEST_CODE };
+  const list = [
+    forbidden("cycle", {}, { circular: true }),
+    forbidden("unresolved", { path: "^src/" }, { couldNotResolve: true }),
+    forbidden("to-test", { path: "^src/", pathNot: TEST_CODE }, { path: `^src/.*${TEST_CODE}` }),
+    forbidden(
+      "dev-package",
+      // The package contains the output of build-app.ts instead of the file.
+      { path: "^src/", pathNot: [TEST_CODE, "^src/dashboard/build-app\\.ts$"] },
+      { dependencyTypes: ["npm-dev", "npm-no-pkg", "npm-unknown"], dependencyTypesNot: ["npm-peer"] },
+    ),
+    // A peer may be absent, so only its types can be imported. `loadPeer` loads the code.
+    forbidden(
+      "peer-package",
+      { path: "^src/", pathNot: TEST_CODE },
+      { dependencyTypes: ["npm-peer"], dependencyTypesNot: ["type-only", "type-import"] },
+    ),
+    forbidden("client-to-server", { path: "^src/client/(?!api/)", pathNot: TEST_CODE }, { path: "^src/server/" }),
+    forbidden(
+      "queue-to-tasks",
+      { path: "^src/client/work/(?!tasks/|schedules/)" },
+      { path: "^src/client/work/(tasks|schedules)/" },
+    ),
+    forbidden("layer 0", { path: layerZero }, { path: "^src/", pathNot: layerZero }),
+    forbidden("pure-node", { path: pureFiles, pathNot: TEST_CODE }, { dependencyTypes: ["core"] }),
+    forbidden(
+      "test-package",
+      { path: `^src/(${pure.join("|")})/.*${TEST_CODE}` },
+      {
+        dependencyTypes: NPM,
+        pathNot: packages([...TEST_PACKAGES, ...pure.flatMap((name) => MODULES[name].npm ?? [])]),
+      },
+    ),
+    forbidden("pure-npm", { path: layerZero, pathNot: TEST_CODE }, { dependencyTypes: NPM }),
+    forbidden("through-ports", throughPorts, { path: "^src/shared/node/" }),
+    forbidden("through-ports", throughPorts, { dependencyTypes: ["core"] }),
+  ];
+  for (const name of names) {
+    const { layer, beside = [], npm = [] } = MODULES[name];
+    const open = names.filter((other) => other === name || MODULES[other].layer < layer || beside.includes(other));
+    const allowed = [`^src/(${open.join("|")})/`, layerZero];
+    if (MODULES[name].usesEntryPoints) allowed.push(...ENTRY_POINTS.map((file) => `^src/${file}$`));
+    list.push(forbidden(`layer ${layer}`, { path: `^src/${name}/` }, { path: "^src/", pathNot: allowed }));
+    if (MODULES[name].pure) {
+      const from = { path: `^src/${name}/`, pathNot: TEST_CODE };
+      list.push(
+        forbidden("pure-npm", from, { dependencyTypes: NPM, ...(npm.length > 0 && { pathNot: packages(npm) }) }),
+      );
+    }
+  }
+  return list;
+}
+
+function packages(names) {
+  return names.map((name) => `node_modules/${name}/`);
+}

@@ -1,0 +1,142 @@
+// The checks of the layers are checked: each offence, alone in a small tree, must be found, and a clean tree must pass.
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, test } from "node:test";
+import { checkArrows } from "./imports.mjs";
+import { MODULES } from "./layers.mjs";
+
+const made = [];
+after(() => {
+  for (const folder of made) rmSync(folder, { recursive: true });
+});
+
+const CLEAN = {
+  "package.json":
+    '{ "type": "module", "dependencies": { "@bufbuild/protobuf": "2", "pino": "10" }, "devDependencies": { "fast-check": "4" } }',
+  "node_modules/@bufbuild/protobuf/package.json": '{ "name": "@bufbuild/protobuf", "main": "i.js" }',
+  "node_modules/@bufbuild/protobuf/i.js": "",
+  "node_modules/fast-check/package.json": '{ "name": "fast-check", "main": "i.js" }',
+  "node_modules/fast-check/i.js": "",
+  "node_modules/pino/package.json": '{ "name": "pino", "main": "i.js" }',
+  "node_modules/pino/i.js": "",
+  "src/environment.ts": "export interface Clock { now(): number }",
+  "src/errors.ts": 'import type { Clock } from "./environment.ts"; export type E = Clock;',
+  "src/index.ts": 'export * from "./server/replica/replica.ts";',
+  "src/shared/wire/kv.ts": 'import "@bufbuild/protobuf"; export const a = 1;',
+  "src/server/consensus/engine.ts":
+    'import type { E } from "../../errors.ts"; import { a } from "../../shared/wire/kv.ts"; export type G = E; export { a };',
+  "src/server/consensus/engine.test.ts":
+    'import { test } from "node:test"; import "fast-check"; import "./testing/net.ts"; import "./engine.ts"; test("x", () => {});',
+  "src/server/consensus/testing/net.ts": 'import "node:assert"; export const net = 1;',
+  "src/server/state-machine/tree.ts": "export const t = 1;",
+  "src/server/replica/replica.ts":
+    'import "../consensus/engine.ts"; import "../state-machine/tree.ts"; export const r = 1;',
+  "src/simulator/cluster/world.ts": 'import "../../server/replica/replica.ts";',
+  "src/client/work/tasks/tasks.ts": "export {};",
+  "src/shared/node/disk.ts": 'import "node:fs";',
+};
+
+/** @returns {Promise<string[]>} the problems of the clean tree with `changes` laid over it */
+async function problemsWith(changes) {
+  const root = mkdtempSync(join(tmpdir(), "quorate-arrows-"));
+  made.push(root);
+  for (const [path, text] of Object.entries({ ...CLEAN, ...changes })) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), text);
+  }
+  return (await checkArrows(root)).problems;
+}
+
+test("a tree that keeps the rules has no problems", async () => {
+  assert.deepEqual(await problemsWith({}), []);
+});
+
+const OFFENCES = [
+  ["an import to a higher layer", "src/server/persistence/a.ts", 'import "../replica/replica.ts";', "layer 2"],
+  [
+    "a type import to a higher layer",
+    "src/server/persistence/a.ts",
+    'import type { r } from "../replica/replica.ts";',
+    "layer 2",
+  ],
+  [
+    "an inline type import",
+    "src/server/persistence/a.ts",
+    'export type R = typeof import("../replica/replica.ts");',
+    "layer 2",
+  ],
+  ["a re-export", "src/server/persistence/a.ts", 'export { r } from "../replica/replica.ts";', "layer 2"],
+  ["consensus to keyspace", "src/server/consensus/a.ts", 'import "../state-machine/tree.ts";', "layer 1"],
+  ["keyspace to consensus", "src/server/state-machine/a.ts", 'import "../consensus/engine.ts";', "layer 1"],
+  ["a test to a higher layer", "src/server/consensus/a.test.ts", 'import "../replica/replica.ts";', "layer 1"],
+  ["replica to sim", "src/server/replica/a.ts", 'import "../../simulator/cluster/world.ts";', "layer 3"],
+  ["layer 0 to a module", "src/errors.ts", 'import "./shared/wire/kv.ts";', "layer 0"],
+  ["a module to the entry point", "src/cli/main.ts", 'import "../index.ts";', "layer 10"],
+  ["Node in a pure module", "src/shared/wire/a.ts", 'import "node:zlib";', "pure-node"],
+  ["a Node type in a pure module", "src/shared/wire/a.ts", 'import type { Hash } from "node:crypto";', "pure-node"],
+  ["Node in layer 0", "src/errors.ts", 'import "node:util";', "pure-node"],
+  ["a package in a pure module", "src/server/state-machine/a.ts", 'import "@bufbuild/protobuf";', "pure-npm"],
+  ["a package in layer 0", "src/errors.ts", 'import "@bufbuild/protobuf";', "pure-npm"],
+  ["another package in a pure test", "src/server/state-machine/a.test.ts", 'import "pino";', "test-package"],
+  ["the replica on Node's disk", "src/server/replica/a.ts", 'import "../../shared/node/disk.ts";', "through-ports"],
+  ["the simulator on Node", "src/simulator/cluster/a.ts", 'import "node:net";', "through-ports"],
+  ["a development package in what ships", "src/server/persistence/a.ts", 'import "fast-check";', "dev-package"],
+  ["test code in what ships", "src/server/consensus/a.ts", 'import "./testing/net.ts";', "to-test"],
+  ...["coordination", "transactions", "discovery"].map((feature) => [
+    `${feature} importing another feature`,
+    `src/client/${feature}/a.ts`,
+    'import "../work/tasks/tasks.ts";',
+    "layer 7",
+  ]),
+  ["sessions importing a feature", "src/client/session/a.ts", 'import "../work/tasks/tasks.ts";', "layer 6"],
+  ["the queue importing tasks", "src/client/work/queue/a.ts", 'import "../tasks/tasks.ts";', "queue-to-tasks"],
+  ["a shared work file importing tasks", "src/client/work/a.ts", 'import "./tasks/tasks.ts";', "queue-to-tasks"],
+  [
+    "the client importing the server",
+    "src/client/kv/a.ts",
+    'import "../../server/state-machine/tree.ts";',
+    "client-to-server",
+  ],
+  ["a file that is not there", "src/server/persistence/a.ts", 'import "./gone.ts";', "unresolved"],
+];
+for (const [name, path, text, rule] of OFFENCES) {
+  test(`${name} is found`, async () => {
+    const problems = await problemsWith({ [path]: text });
+    assert.equal(problems.length, 1, problems.join("\n"));
+    assert.ok(problems[0].startsWith(`${path} -> `) && problems[0].includes(`: ${rule} (`), problems[0]);
+  });
+}
+
+test("a cycle of type imports is found", async () => {
+  const problems = await problemsWith({
+    "src/server/persistence/a.ts": 'import type { B } from "./b.ts"; export type A = B[];',
+    "src/server/persistence/b.ts": 'import type { A } from "./a.ts"; export type B = A | 1;',
+  });
+  assert.ok(problems.length > 0 && problems.every((problem) => problem.includes(": cycle (")), problems.join("\n"));
+});
+
+test("a module without a layer is found", async () => {
+  assert.deepEqual(await problemsWith({ "src/utils/a.ts": "export {};" }), [
+    "src/utils/a.ts: its folder has no layer; add it to tools/layers.mjs",
+  ]);
+});
+
+test("a tree without sources is no success", async () => {
+  const root = mkdtempSync(join(tmpdir(), "quorate-arrows-"));
+  made.push(root);
+  mkdirSync(join(root, "src"));
+  assert.match((await checkArrows(root)).problems.join(), /there are no sources/);
+});
+
+test("the table itself has no cycle of neighbours and names only modules of one layer", () => {
+  const reach = (name, seen) => {
+    assert.ok(!seen.includes(name), `${[...seen, name].join(" -> ")} is a cycle`);
+    for (const next of MODULES[name].beside ?? []) {
+      assert.equal(MODULES[next].layer, MODULES[name].layer);
+      reach(next, [...seen, name]);
+    }
+  };
+  for (const name of Object.keys(MODULES)) reach(name, []);
+});

@@ -1,0 +1,113 @@
+// The layers of src/. Add a new module here; imports.mjs and purity.mjs enforce the table.
+
+/**
+ * Each module and its layer. A module imports (types included) only from lower layers, and from the modules of its own
+ * layer that `beside` lists. A subfolder may have a lower layer of its own, as `client/transactions/protocol` does.
+ *
+ * @type {Readonly<Record<string, { layer: number, pure?: true, usesEntryPoints?: true, beside?: readonly string[], npm?: readonly string[] }>>}
+ */
+export const MODULES = {
+  cli: { layer: 10 },
+  "simulator/testkit": { layer: 10 },
+  dashboard: { layer: 9, usesEntryPoints: true },
+  "simulator/cluster": { layer: 9 },
+  "client/backends": { layer: 9 },
+  "client/api": { layer: 8 },
+  "client/drivers": { layer: 8 },
+  "client/coordination": { layer: 7 },
+  "client/transactions": { layer: 7 },
+  "client/transactions/protocol": { layer: 1, pure: true, beside: ["server/consensus"] },
+  "client/work": { layer: 7 },
+  "client/files": { layer: 7 },
+  "client/discovery": { layer: 7 },
+  "client/session": { layer: 6 },
+  "client/telemetry": { layer: 6 },
+  "client/kv": { layer: 5, beside: ["client/context"] },
+  "client/context": { layer: 5 },
+  "client/connection": { layer: 4 },
+  "server/member": { layer: 4, beside: ["client/connection"] },
+  "server/replica": { layer: 3 },
+  "server/persistence": { layer: 2 },
+  "server/peers": { layer: 2 },
+  "shared/grpc": { layer: 2 },
+  "shared/node": { layer: 2 },
+  "shared/wire": { layer: 1, pure: true, npm: ["@bufbuild/protobuf"] },
+  "server/consensus": { layer: 1, pure: true, beside: ["shared/wire"] },
+  "simulator/virtual": { layer: 1, beside: ["server/consensus", "shared/direct-io"] },
+  "shared/direct-io": { layer: 1 },
+  "server/state-machine": { layer: 1, pure: true, beside: ["shared/wire"] },
+  "client/placement": { layer: 1, pure: true, beside: ["shared/wire"] },
+  "shared/arguments": { layer: 0, pure: true },
+  "shared/collections": { layer: 0, pure: true },
+};
+
+/** Files directly in src/ that are the package's entry points, above all layers; the others there are layer 0 and pure. */
+export const ENTRY_POINTS = ["index.ts", "core.ts"];
+
+/**
+ * Modules that reach the world only through the ports of environment.ts, so that the simulator can be the world: they may
+ * wait for promises, but import nothing of Node and touch no clock, timer or chance.
+ */
+export const THROUGH_PORTS = [
+  "server/replica",
+  "simulator/cluster",
+  "simulator/virtual",
+  "shared/direct-io",
+  "client/api",
+  "client/kv",
+  "client/context",
+  "client/work",
+  "client/coordination",
+  "client/discovery/registry",
+  "client/transactions/coordinator",
+  "client/transactions/saga",
+  "client/transactions/store",
+  "client/transactions/three-phase",
+  "client/connection/remote",
+];
+
+/** Layer 0's file of ports: types only, so it may speak of promises, which the edges keep. */
+export const PORTS = "src/environment.ts";
+
+/** Globals that a pure file may name all the same, each with the reason. */
+export const EXCEPTIONS = {
+  "src/shared/arguments/warning.ts": ["globalThis"], // warns about an unknown option; no result depends on it
+  "src/simulator/cluster/settle.ts": ["process", "setImmediate"], // waits until no promise has anything left to do: only the host knows
+  "src/client/work/schedules/calendar.ts": ["Date"], // croner speaks in dates; the time is given, none is the present
+  "src/shared/wire/byte-string.ts": ["globalThis"], // looks for a faster byte conversion with the same result as its own
+};
+
+/** What tests may import beyond node:*. */
+export const TEST_PACKAGES = ["fast-check"];
+
+/** @param {string} path relative to the project, with slashes */
+export function isTestCode(path) {
+  return path.endsWith(".test.ts") || path.includes("/testing/");
+}
+
+/**
+ * @param {string} path relative to the project, with slashes
+ * @returns {boolean} whether the file belongs to a pure module and is no test code
+ */
+export function isPure(path) {
+  if (isTestCode(path)) return false;
+  const [top, module, inside] = path.split("/");
+  if (top !== "src" || module === undefined) return false;
+  return inside === undefined ? !ENTRY_POINTS.includes(module) : MODULES[moduleOf(path)]?.pure === true;
+}
+
+/**
+ * @param {string} path relative to the project, with slashes
+ * @returns {string | undefined} the outermost module of the table that contains the file
+ */
+export function moduleOf(path) {
+  return Object.keys(MODULES).find((name) => path.startsWith(`src/${name}/`));
+}
+
+/**
+ * @param {string} path relative to the project, with slashes
+ * @returns {boolean} whether the file knows the world only through the ports and is no test code
+ */
+export function isThroughPorts(path) {
+  return !isTestCode(path) && THROUGH_PORTS.some((module) => path.startsWith(`src/${module}/`));
+}
