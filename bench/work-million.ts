@@ -10,7 +10,7 @@
 import { parseArgs } from "node:util";
 import { connect } from "../src/client/api/connect.ts";
 import { byteStringOf } from "../src/client/kv/codec.ts";
-import { Stamps } from "../src/client/kv/ordered-ids.ts";
+import { OrderedIds } from "../src/client/kv/ordered-ids.ts";
 import { putOp } from "../src/client/kv/requests.ts";
 import { encodeStored } from "../src/client/work/queue/envelope.ts";
 import * as library from "../src/index.ts";
@@ -85,7 +85,7 @@ async function fill(depth: number): Promise<void> {
   });
   const { store, ...q } = await connected(endpoint);
   const { layout } = q.queue;
-  const stamps = new Stamps(store);
+  const orderedIds = new OrderedIds(store);
   const began = performance.now();
   let sent = 0;
   const put = async (): Promise<void> => {
@@ -96,7 +96,7 @@ async function fill(depth: number): Promise<void> {
         const [lane, priority] = [n % layout.lanes, 5];
         const payload = byteStringOf(JSON.stringify({ n, text: TEXT } satisfies Work), "a payload");
         const value = encodeStored({ envelope: { l: lane, p: priority, at: Date.now() }, payload });
-        return putOp(layout.message(lane, priority, stamps.next()), value);
+        return putOp(layout.message(lane, priority, orderedIds.next()), value);
       });
       sent += count;
       await store.txn({ compare: [], success, failure: [] }, { timeoutMs: 60_000 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { Wait } from "../../src/client/context/operation-context.ts";
+import { OperationContext } from "../../src/client/context/operation-context.ts";
 import { deleteOp, prefixEnd, putOp, rangeRequest } from "../../src/client/kv/requests.ts";
 import { SharedSession } from "../../src/client/session/shared-session.ts";
 import { Combiner, type Step } from "../../src/client/session/txn-batcher.ts";
@@ -60,11 +60,11 @@ test("who gives up a step that waits has not written it; of one that has left it
   const world = new MemoryWorld();
   const { combiner, store, there } = await start(world);
   store.faults.refuse(3_000);
-  using wait = new Wait(store.clock, { timeoutMs: 1_000 });
-  const first = combiner.add(step(putOp("first", "")), wait);
+  using ctx = new OperationContext(store.clock, { timeoutMs: 1_000 });
+  const first = combiner.add(step(putOp("first", "")), ctx);
   first.catch(() => undefined);
   await world.pass(10);
-  const second = combiner.add(step(putOp("second", "")), wait);
+  const second = combiner.add(step(putOp("second", "")), ctx);
   second.catch(() => undefined);
   await assert.rejects(world.play(first), { code: "OUTCOME_UNKNOWN" });
   await assert.rejects(world.play(second), { code: "TIMEOUT" });

@@ -1,6 +1,6 @@
 /** `txn … --participants FILE`: operates on three-phase transactions through their participants. */
 import { connectStore } from "../../client/connection/connect-store.ts";
-import { Wait } from "../../client/context/operation-context.ts";
+import { OperationContext } from "../../client/context/operation-context.ts";
 import { Realm } from "../../client/transactions/coordinator/coordinator-id.ts";
 import { KV, realmOf, validParticipant } from "../../client/transactions/names.ts";
 import type { Participant } from "../../client/transactions/participant.ts";
@@ -49,14 +49,14 @@ export async function withParticipants<T>(
       ? {}
       : { isForeign: async (participant, name) => participant === KV && realm !== realmOf(name) }),
   };
-  using wait = new Wait(nodeClock, {});
-  const directory = new Directory(context, wait);
+  using ctx = new OperationContext(nodeClock, {});
+  const directory = new Directory(context, ctx);
   // Otherwise an empty list would read as "nothing is in doubt".
   const probes = directory.names.map((name) =>
     directory.inDoubt(name).catch((error: unknown) => warn(terminal, `${name} is unreachable: ${oneLine(error)}`)),
   );
-  await wait.held(Promise.all(probes));
-  return await wait.held(run(new ThreePhaseOperations(directory)));
+  await ctx.raceKeepingAlive(Promise.all(probes));
+  return await ctx.raceKeepingAlive(run(new ThreePhaseOperations(directory)));
 }
 
 /** A function that fails is skipped: `connect()` rejects while a store is down, and the others may be a majority. */

@@ -44,7 +44,7 @@ import { Files } from "../files/files.ts";
 import type { FilesOptions } from "../files/types.ts";
 import { type Codec, type Encoded, plain } from "../kv/codec.ts";
 import { Kv } from "../kv/kv.ts";
-import { setDefaultTimeout } from "../session/cluster-wait.ts";
+import { setDefaultTimeout } from "../session/cluster-context.ts";
 import { DEFAULT_TTL_MS, Session, type SessionOptions } from "../session/session.ts";
 import { SharedSession } from "../session/shared-session.ts";
 import { SharedState } from "../session/shared-state.ts";

@@ -10,7 +10,7 @@ interface Link {
 }
 
 /** The listeners of an `Ending`. A linked list, because a `Set` reallocates its table each time it becomes empty. */
-export class Handlers {
+export class Listeners {
   #last: Link | null = null;
 
   /** Returns a function that removes the handler. */

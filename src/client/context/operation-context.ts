@@ -1,5 +1,5 @@
 /**
- * How long a caller waits: until its signal, its time, or the end of something that it depends on. One `Wait` covers a
+ * How long a caller waits: until its signal, its time, or the end of something that it depends on. One `OperationContext` covers a
  * whole operation of many calls; whatever ends it first is what the operation is rejected with.
  *
  *     using wait = new Wait(store.clock, options);
@@ -13,15 +13,15 @@ import * as is from "../../shared/arguments/rules.ts";
 import { LONGEST_TIMER_MS } from "../../shared/arguments/times.ts";
 import { storeErrors } from "../connection/errors.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { Handlers } from "./listeners.ts";
+import { Listeners } from "./listeners.ts";
 
 /** Something that ends once, like a session. */
-export interface Ending {
+export interface EndSignal {
   /** Calls `handle` with the reason when it ends, at once if it has ended; the result takes that back. */
   onEnd(handle: (reason: QuorateError) => void): () => void;
 }
 
-export interface WaitOptions extends CallOptions {
+export interface ContextOptions extends CallOptions {
   /** What is waited for, for people: `lock "invoice/42"`. */
   readonly what?: string | undefined;
   /** Makes `beforeBlocking` throw. */
@@ -32,20 +32,20 @@ export interface WaitOptions extends CallOptions {
 const ATTEMPT_MS = 5_000;
 
 /** For operations that wait for other clients: `timeoutMs: 0` means "try once", and the attempt itself takes time. */
-export function onceIfZero(options: WaitOptions = {}): WaitOptions {
+export function tryOnceIfZeroTimeout(options: ContextOptions = {}): ContextOptions {
   return options.timeoutMs === 0 ? { ...options, timeoutMs: ATTEMPT_MS, nonBlocking: true } : options;
 }
 
-export class Wait implements Ending, Disposable {
+export class OperationContext implements EndSignal, Disposable {
   readonly #clock: Clock;
   readonly #what: string;
   readonly #timeoutMs: number;
   readonly #deadline: number;
   /** This wait or the enclosing one, if it is non-blocking. */
-  readonly #nonBlocking: Wait | null;
+  readonly #nonBlocking: OperationContext | null;
   readonly #undo: (() => void)[] = [];
   /** Told when it is over: who waits now. */
-  readonly #waiting = new Handlers();
+  readonly #waiting = new Listeners();
   /** Made when somebody asks for a signal: most who wait need none, and one costs as much as a small call. */
   #controller: AbortController | null = null;
   #end: QuorateError | null = null;
@@ -55,16 +55,20 @@ export class Wait implements Ending, Disposable {
    * @param endings what it depends on beside
    * @throws QuorateError `INVALID_ARGUMENT` if the time is not a number of milliseconds
    */
-  constructor(clock: Clock, { signal, timeoutMs, what, nonBlocking }: WaitOptions = {}, ...endings: readonly Ending[]) {
+  constructor(
+    clock: Clock,
+    { signal, timeoutMs, what, nonBlocking }: ContextOptions = {},
+    ...endSignals: readonly EndSignal[]
+  ) {
     this.#clock = clock;
     this.#what = what === undefined ? "" : `${what}: `;
     if (timeoutMs !== undefined) timeoutMs = is.timeout(timeoutMs, what ?? "call", "timeoutMs");
-    const inherited = endings[0] instanceof Wait ? endings[0].#nonBlocking : null;
+    const inherited = endSignals[0] instanceof OperationContext ? endSignals[0].#nonBlocking : null;
     this.#nonBlocking = nonBlocking === true ? this : inherited;
     this.#timeoutMs = timeoutMs ?? Number.POSITIVE_INFINITY;
     this.#deadline = timeoutMs === undefined ? this.#timeoutMs : clock.now() + timeoutMs;
     if (signal !== undefined) this.#follow(signal);
-    for (const ending of endings) this.#undo.push(ending.onEnd((reason) => this.#finish(reason)));
+    for (const endSignal of endSignals) this.#undo.push(endSignal.onEnd((reason) => this.#finish(reason)));
     if (timeoutMs !== undefined) this.#expireIn(timeoutMs);
   }
 
@@ -84,7 +88,7 @@ export class Wait implements Ending, Disposable {
     return () => undefined;
   }
 
-  get over(): boolean {
+  get isDone(): boolean {
     return this.#end !== null || (this.#deadline !== Number.POSITIVE_INFINITY && this.#clock.now() >= this.#deadline);
   }
 
@@ -92,17 +96,17 @@ export class Wait implements Ending, Disposable {
    * Options for one of the operation's calls, with what is left of its time.
    * @throws QuorateError what ended it: no store can be given a time that is over, whose timer has not run yet
    */
-  call(): CallOptions {
+  callOptions(): CallOptions {
     if (this.#deadline === Number.POSITIVE_INFINITY) return { signal: this.signal };
     const leftMs = this.#deadline - this.#clock.now();
-    if (leftMs <= 0) this.check();
+    if (leftMs <= 0) this.throwIfDone();
     return { signal: this.signal, timeoutMs: Math.min(leftMs, LONGEST_TIMER_MS) };
   }
 
   /** @throws QuorateError what ended it */
-  check(): void {
+  throwIfDone(): void {
     if (this.#end !== null) throw this.#end;
-    if (this.over) throw timeout(this.#what, this.#timeoutMs);
+    if (this.isDone) throw timeout(this.#what, this.#timeoutMs);
   }
 
   /** Call before waiting for another client. @throws QuorateError `TIMEOUT` if the caller asked for a single attempt */
@@ -110,11 +114,11 @@ export class Wait implements Ending, Disposable {
     const root = this.#nonBlocking;
     if (root === null) return;
     root.#finish(timeout(root.#what, 0));
-    root.check();
+    root.throwIfDone();
   }
 
   /** What `promise` gives, unless the wait is over before. A promise that is left alone may reject unheard. */
-  for<T>(promise: Promise<T>): Promise<T> {
+  race<T>(promise: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const forget = this.#waiting.add(reject);
       promise.then(
@@ -129,7 +133,7 @@ export class Wait implements Ending, Disposable {
         },
       );
       try {
-        this.check();
+        this.throwIfDone();
       } catch (error) {
         forget();
         reject(error);
@@ -138,13 +142,13 @@ export class Wait implements Ending, Disposable {
   }
 
   /** As `for`, for a write. `TIMEOUT` and `ABORTED` mean "no effect", so once it is sent they become `OUTCOME_UNKNOWN`. */
-  async write<T>(what: string, send: () => Promise<T>): Promise<T> {
-    this.check();
+  async raceWrite<T>(what: string, send: () => Promise<T>): Promise<T> {
+    this.throwIfDone();
     const sent = send();
     try {
-      return await this.for(sent);
+      return await this.race(sent);
     } catch (error) {
-      if (!this.over || hasCode(error, "OUTCOME_UNKNOWN")) throw error;
+      if (!this.isDone || hasCode(error, "OUTCOME_UNKNOWN")) throw error;
       throw storeErrors.outcomeUnknown(what, error as Error);
     }
   }
@@ -153,13 +157,13 @@ export class Wait implements Ending, Disposable {
   sleep(ms: number, { background = false }: { readonly background?: boolean } = {}): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = this.#clock.after(ms, resolve, !background);
-    return this.for(promise).finally(() => timer.cancel());
+    return this.race(promise).finally(() => timer.cancel());
   }
 
   /** As `for`, where only something in the background can bring it about, which does not keep the process from ending. */
-  held<T>(promise: Promise<T>): Promise<T> {
+  raceKeepingAlive<T>(promise: Promise<T>): Promise<T> {
     const timer = this.#clock.after(LONGEST_TIMER_MS, () => undefined, true);
-    return this.for(promise).finally(() => timer.cancel());
+    return this.race(promise).finally(() => timer.cancel());
   }
 
   [Symbol.dispose](): void {

@@ -1,7 +1,7 @@
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { CallOptions } from "../connection/store.ts";
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import { isAbsent, prefixRange } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import type { Place } from "./hold.ts";
@@ -36,23 +36,23 @@ export class Entrance {
 
   /** Waits for its turn. */
   enter(options?: CallOptions): Promise<Place> {
-    return admit(this.#source, { ...options, what: this.line.what }, (session, wait) => this.enterIn(session, wait));
+    return admit(this.#source, { ...options, what: this.line.what }, (session, ctx) => this.enterIn(session, ctx));
   }
 
   /** Comes in if nobody stands in the way now; else null, without a trace. */
   tryEnter(options?: CallOptions): Promise<Place | null> {
-    return admit(this.#source, { ...options, what: this.line.what }, (session, wait) => this.tryEnterIn(session, wait));
+    return admit(this.#source, { ...options, what: this.line.what }, (session, ctx) => this.tryEnterIn(session, ctx));
   }
 
-  async tryEnterIn(session: Session, wait: Wait): Promise<Place | null> {
+  async tryEnterIn(session: Session, ctx: OperationContext): Promise<Place | null> {
     const { key, rangeEnd } = prefixRange(this.#blocking);
     const joining = { prefix: this.#prefix, value: this.#value, compare: [isAbsent(key, rangeEnd)] };
-    return await this.line.tryJoin(session, wait, joining);
+    return await this.line.tryJoin(session, ctx, joining);
   }
 
-  async enterIn(session: Session, wait: Wait): Promise<Place> {
+  async enterIn(session: Session, ctx: OperationContext): Promise<Place> {
     const reads = [nearest(this.#blocking)];
-    const place = await this.line.join(session, wait, { prefix: this.#prefix, value: this.#value, reads });
-    return await this.line.turn(place, this.#blocking, wait);
+    const place = await this.line.join(session, ctx, { prefix: this.#prefix, value: this.#value, reads });
+    return await this.line.turn(place, this.#blocking, ctx);
   }
 }

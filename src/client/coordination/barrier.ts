@@ -3,7 +3,7 @@
  *
  *     barrier/<name>//closed     it is closed as long as this key exists; value: who closed it
  *
- * Promises: `wait` resolves only after the barrier was open at some moment since it was called.
+ * Promises: `ctx` resolves only after the barrier was open at some moment since it was called.
  *
  * Does not promise: that one who waits sees it when it is opened and closed again at once. That it opens when its closer
  * dies: it stays closed, unless it was closed with a session, with which it opens.
@@ -14,7 +14,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
-import { onceIfZero, Wait } from "../context/operation-context.ts";
+import { OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
 import { follow } from "../kv/list-and-watch.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { isAbsent, putOp, rangeRequest } from "../kv/requests.ts";
@@ -75,12 +75,15 @@ export class Barrier {
   /** Waits until the barrier is open. */
   async wait(options?: CallOptions): Promise<void> {
     options = checkOptions("barrier.wait", options, is.CALL);
-    using wait = new Wait(this.#store.clock, { ...onceIfZero(options), what: described("barrier", this.name) });
-    for await (const { kvs } of follow(this.#store, { key: this.#key, rangeEnd: "" }, { signal: wait.signal })) {
+    using ctx = new OperationContext(this.#store.clock, {
+      ...tryOnceIfZeroTimeout(options),
+      what: described("barrier", this.name),
+    });
+    for await (const { kvs } of follow(this.#store, { key: this.#key, rangeEnd: "" }, { signal: ctx.signal })) {
       if (!kvs.has(this.#key)) return;
-      wait.beforeBlocking();
+      ctx.beforeBlocking();
     }
-    wait.check();
+    ctx.throwIfDone();
     throw closedSharing();
   }
 }

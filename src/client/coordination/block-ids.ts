@@ -15,7 +15,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { described, namePrefix } from "../kv/names.ts";
-import { clusterWait } from "../session/cluster-wait.ts";
+import { clusterContext } from "../session/cluster-context.ts";
 import type { SessionSource } from "../session/session.ts";
 import { numberOf } from "./counter.ts";
 import { Register } from "./exactly-once-key.ts";
@@ -56,13 +56,13 @@ export class BlockIds {
     // A restored counter may hand the same block to another client.
     if (this.#generation !== clusterGeneration(this.#source.store)) this.#next = this.#end;
     if (this.#next === this.#end) {
-      using wait = clusterWait(this.#source.store, { ...options, what: this.#what });
+      using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
       // Whoever asks waits for as long as it wants, the taking goes on for all.
       while (this.#next === this.#end) {
         this.#taking ??= this.#take().finally(() => {
           this.#taking = null;
         });
-        await wait.for(this.#taking);
+        await ctx.race(this.#taking);
       }
     }
     this.#next += 1n;

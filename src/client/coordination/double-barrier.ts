@@ -22,7 +22,7 @@ import type { ByteString, TxnRequest } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost } from "../connection/no-space.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { isRetryable, onceIfZero, Wait } from "../context/operation-context.ts";
+import { isRetryable, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
 import { follow } from "../kv/list-and-watch.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, putOp } from "../kv/requests.ts";
@@ -46,9 +46,9 @@ const DOUBLE_BARRIER: Spec<DoubleBarrierOptions> = { ...IN_SESSION, parties: req
 
 /** Participation in one round of a double barrier. */
 export class Participation extends Hold {
-  readonly #done: (wait: Wait) => Promise<void>;
+  readonly #done: (ctx: OperationContext) => Promise<void>;
 
-  constructor(what: string, place: Place, done: (wait: Wait) => Promise<void>, drop?: () => Promise<void>) {
+  constructor(what: string, place: Place, done: (ctx: OperationContext) => Promise<void>, drop?: () => Promise<void>) {
     super(what, place, drop);
     this.#done = done;
   }
@@ -56,9 +56,9 @@ export class Participation extends Hold {
   /** Leaves the barrier and waits for all other participants to leave. */
   async leave(options?: CallOptions): Promise<void> {
     options = checkOptions("participation.leave", options, is.CALL);
-    using wait = new Wait(this.session.store.clock, { ...onceIfZero(options), what: this.what });
-    await this.release(options.timeoutMs === 0 ? wait.call() : options);
-    await this.#done(wait);
+    using ctx = new OperationContext(this.session.store.clock, { ...tryOnceIfZeroTimeout(options), what: this.what });
+    await this.release(options.timeoutMs === 0 ? ctx.callOptions() : options);
+    await this.#done(ctx);
   }
 }
 
@@ -85,14 +85,14 @@ export class DoubleBarrier {
   /** Enters the barrier and waits for all other participants to enter. */
   async enter(options?: CallOptions): Promise<Participation> {
     options = checkOptions("doubleBarrier.enter", options, ACQUIRE);
-    const { place, round } = await admit(this.#source, { ...options, what: this.#line.what }, async (session, wait) => {
-      const place = await this.#come(session, wait);
-      return { place, round: await this.#line.orLeave(place, this.#allCame(place, wait)) };
+    const { place, round } = await admit(this.#source, { ...options, what: this.#line.what }, async (session, ctx) => {
+      const place = await this.#come(session, ctx);
+      return { place, round: await this.#line.orLeave(place, this.#allCame(place, ctx)) };
     });
     return new Participation(
       this.#line.what,
       place,
-      (wait) => this.#allLeft(wait, round),
+      (ctx) => this.#allLeft(ctx, round),
       () => this.#drop(place),
     );
   }
@@ -105,68 +105,68 @@ export class DoubleBarrier {
   }
 
   /** Into the round that has not begun yet. */
-  async #come(session: Session, wait: Wait): Promise<Place> {
+  async #come(session: Session, ctx: OperationContext): Promise<Place> {
     const { prefix } = this.#line;
     for (;;) {
-      const place = await this.#line.tryJoin(session, wait, { prefix, compare: [isAbsent(this.#ready)] });
+      const place = await this.#line.tryJoin(session, ctx, { prefix, compare: [isAbsent(this.#ready)] });
       if (place !== null) return place;
-      await this.#allLeft(wait);
+      await this.#allLeft(ctx);
     }
   }
 
   /** Resolves with the round that it is in: the revision at which it began. */
-  async #allCame(place: Place, wait: Wait): Promise<number> {
-    for await (const { kvs } of this.#follow(wait)) {
+  async #allCame(place: Place, ctx: OperationContext): Promise<number> {
+    for await (const { kvs } of this.#follow(ctx)) {
       if (kvs.get(place.key)?.createRevision !== place.revision) break;
       const ready = kvs.get(this.#ready);
       if (ready !== undefined) return ready.createRevision;
       if (kvs.size < this.parties) {
-        wait.beforeBlocking();
+        ctx.beforeBlocking();
         continue;
       }
       // Whoever is the quickest; for all others it has been done.
       const compare = [isAbsent(this.#ready), isCreatedAt(place.key, place.revision)];
-      await this.#surely({ compare, success: [putOp(this.#ready, "")], failure: [] }, wait);
+      await this.#surely({ compare, success: [putOp(this.#ready, "")], failure: [] }, ctx);
     }
-    wait.check();
-    await this.#line.look(place, [], wait);
+    ctx.throwIfDone();
+    await this.#line.look(place, [], ctx);
     throw evicted(this.#line.what);
   }
 
   /** Waits until a round (default: the present one) is over, which whoever sees it says. */
-  async #allLeft(wait: Wait, round?: number): Promise<void> {
-    for await (const { kvs } of this.#follow(wait)) {
+  async #allLeft(ctx: OperationContext, round?: number): Promise<void> {
+    for await (const { kvs } of this.#follow(ctx)) {
       const ready = kvs.get(this.#ready);
       round ??= ready?.createRevision;
       if (ready === undefined || ready.createRevision !== round) return;
       if (kvs.size > 1) {
-        wait.beforeBlocking();
+        ctx.beforeBlocking();
         continue;
       }
       const { key, rangeEnd } = prefixRange(this.#line.prefix);
       const success = [deleteOp(this.#ready)];
-      await this.#surely({ compare: [isAbsent(key, rangeEnd)], success, failure: [getOp(this.#ready)] }, wait);
+      await this.#surely({ compare: [isAbsent(key, rangeEnd)], success, failure: [getOp(this.#ready)] }, ctx);
     }
-    wait.check();
+    ctx.throwIfDone();
     throw closedSharing();
   }
 
-  #follow(wait: Wait): ReturnType<typeof follow> {
-    return follow(this.#source.store, prefixRange(this.#prefix), { signal: wait.signal });
+  #follow(ctx: OperationContext): ReturnType<typeof follow> {
+    return follow(this.#source.store, prefixRange(this.#prefix), { signal: ctx.signal });
   }
 
   /** Makes a transaction that does no harm when it is made twice. */
-  async #surely(request: TxnRequest, wait: Wait): Promise<void> {
+  async #surely(request: TxnRequest, ctx: OperationContext): Promise<void> {
     const { store } = this.#source;
     const backoff = new Backoff(store.random);
     for (;;) {
       try {
-        await wait.for(store.txn(request, wait.call()));
+        await ctx.race(store.txn(request, ctx.callOptions()));
         return;
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         if (!isRetryable(error) && !isResponseLost(error)) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   }

@@ -22,7 +22,7 @@ import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, Compare, KeyValue } from "../../shared/wire/kv.ts";
 import { stoppable } from "../connection/stoppable.ts";
 import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { follow } from "../kv/list-and-watch.ts";
 import { described, prefixOf } from "../kv/names.ts";
 import { isAbsent, isCreatedAt, prefixRange } from "../kv/requests.ts";
@@ -65,12 +65,12 @@ export class Leadership extends Hold {
     options = checkOptions("leadership.proclaim", options, is.CALL);
     this.assertHeld();
     const { session, key } = this;
-    using wait = new Wait(session.store.clock, { ...options, what: this.what }, session);
+    using ctx = new OperationContext(session.store.clock, { ...options, what: this.what }, session);
     const request = { compare: [isCreatedAt(key, Number(this.fence))], success: [], failure: [] };
-    const settled = await wait.write(this.what, () =>
-      session.writes.transact(request, { key, value: byteStringOfText(value) }, wait),
+    const settled = await ctx.raceWrite(this.what, () =>
+      session.writes.transact(request, { key, value: byteStringOfText(value) }, ctx),
     );
-    if (!settled.applied) await throwKeyLost(session, this.what, wait);
+    if (!settled.applied) await throwKeyLost(session, this.what, ctx);
   }
 
   /** Resigns the leadership. An alias of `release`. */
@@ -105,11 +105,11 @@ export class Election {
     value = is.textOrNumber(value, "election.campaign", "value");
     options = checkOptions("election.campaign", options, ACQUIRE);
     const { prefix } = this.#line;
-    const place = await admit(this.#source, { ...options, what: this.#line.what }, async (session, wait) => {
+    const place = await admit(this.#source, { ...options, what: this.#line.what }, async (session, ctx) => {
       const joining = { prefix, value: byteStringOfText(value), compare: this.#isPlain, reads: [nearest(prefix)] };
-      const place = await this.#line.tryJoin(session, wait, joining);
+      const place = await this.#line.tryJoin(session, ctx, joining);
       if (place === null) throw mismatch(this.#line.what, "ranked candidates", "unranked ones");
-      return await this.#line.turn(place, prefix, wait);
+      return await this.#line.turn(place, prefix, ctx);
     });
     return new Leadership(this.#line.what, place);
   }

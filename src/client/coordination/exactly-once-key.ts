@@ -18,9 +18,9 @@ import type { ByteString, KeyValue, TxnRequest } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import { comparison, getOp, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
-import { clusterWait } from "../session/cluster-wait.ts";
+import { clusterContext } from "../session/cluster-context.ts";
 import type { Refused, Settled } from "../session/exactly-once-writer.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { outcomeUnknown } from "./errors.ts";
@@ -73,10 +73,10 @@ export class Register {
    */
   async change<T>(change: (value: ByteString | null) => Changed<T>, options?: CallOptions): Promise<T> {
     const { random } = this.#source.store;
-    using wait = clusterWait(this.#source.store, { ...options, what: this.#what });
+    using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
     const backoff = new Backoff(random, SHORTEST_PAUSE_MS, LONGEST_PAUSE_MS);
     const remembered = this.#remembered;
-    let version = remembered ?? (await this.#readWithin(wait));
+    let version = remembered ?? (await this.#readWithin(ctx));
     for (let attempt = 1; ; attempt++) {
       let changed: Changed<T>;
       try {
@@ -84,11 +84,11 @@ export class Register {
       } catch (error) {
         // What it is no longer is no reason to refuse.
         if (version !== remembered) throw error;
-        version = await this.#readWithin(wait);
+        version = await this.#readWithin(ctx);
         continue;
       }
       const { value, result } = changed;
-      const settled = await this.#swap(version.revision, value, wait);
+      const settled = await this.#swap(version.revision, value, ctx);
       if (settled.applied) {
         this.#remember({ value, revision: settled.revision });
         return result;
@@ -97,16 +97,16 @@ export class Register {
         version = versionOf(rangeAt(settled.responses, 0).kvs[0]);
       } else {
         // What is seen before a sleep is old after it: who slept so would always be too late.
-        await wait.sleep(backoff.next());
-        version = await this.#readWithin(wait);
+        await ctx.sleep(backoff.next());
+        version = await this.#readWithin(ctx);
       }
     }
   }
 
   /** Sets the value if it is of this revision still. Returns the new revision, or null. */
   async compareAndSet(revision: number, value: ByteString, options?: CallOptions): Promise<number | null> {
-    using wait = clusterWait(this.#source.store, { ...options, what: this.#what });
-    const settled = await this.#swap(revision, value, wait);
+    using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
+    const settled = await this.#swap(revision, value, ctx);
     return settled.applied ? settled.revision : null;
   }
 
@@ -119,14 +119,14 @@ export class Register {
     this.#seenIn = clusterGeneration(this.#source.store);
   }
 
-  #readWithin(wait: Wait): Promise<Version> {
-    return wait.for(this.read(wait.call()));
+  #readWithin(ctx: OperationContext): Promise<Version> {
+    return ctx.race(this.read(ctx.callOptions()));
   }
 
-  async #swap(revision: number, value: ByteString, wait: Wait): Promise<Settled> {
+  async #swap(revision: number, value: ByteString, ctx: OperationContext): Promise<Settled> {
     const generation = clusterGeneration(this.#source.store);
     for (;;) {
-      const session = await this.#source.current(wait.call());
+      const session = await this.#source.current(ctx.callOptions());
       // Opening a session may reveal a restored cluster. The comparison must then fail, so that the value is read again.
       const modRevision = generation === clusterGeneration(this.#source.store) ? revision : Number.MAX_SAFE_INTEGER;
       const request = {
@@ -134,21 +134,21 @@ export class Register {
         success: [putOp(this.key, value)],
         failure: [getOp(this.key)],
       };
-      const settled = await this.#attempt(session, request, wait);
+      const settled = await this.#attempt(session, request, ctx);
       if (!("refused" in settled)) return settled;
       // A machine that was suspended finds its lease gone: nothing was changed, and there is another session.
       if (!this.#source.replaces) throw settled.refused;
     }
   }
 
-  async #attempt(session: Session, request: TxnRequest, wait: Wait): Promise<Settled | Refused> {
-    wait.check();
+  async #attempt(session: Session, request: TxnRequest, ctx: OperationContext): Promise<Settled | Refused> {
+    ctx.throwIfDone();
     const mark = { key: `${this.#prefix}writer/${session.id.toString(16)}`, value: `${session.nextNumber()}` };
     try {
-      return await wait.for(session.writes.attempt(request, mark, wait));
+      return await ctx.race(session.writes.attempt(request, mark, ctx));
     } catch (error) {
       // Its time may be over without a timer having told of it, while the transaction is under way.
-      if (wait.over || !session.check()) throw outcomeUnknown(this.#what, error);
+      if (ctx.isDone || !session.check()) throw outcomeUnknown(this.#what, error);
       throw error;
     }
   }

@@ -11,7 +11,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { described } from "../kv/names.ts";
-import { clusterWait } from "../session/cluster-wait.ts";
+import { clusterContext } from "../session/cluster-context.ts";
 import type { SessionSource } from "../session/session.ts";
 import { Counter, wholeNumber } from "./counter.ts";
 import { outcomeUnknown } from "./errors.ts";
@@ -52,19 +52,19 @@ export class HighRateCounter {
       done: Promise.withResolvers(),
       withdraw: null,
     };
-    using wait = clusterWait(this.#source.store, { ...options, what: this.#what });
-    wait.check();
+    using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
+    ctx.throwIfDone();
     this.#waiting.push(add);
     if (!this.#adding) void this.#addAll();
     try {
-      return await wait.for(add.done.promise);
+      return await ctx.race(add.done.promise);
     } catch (error) {
       if (add.withdraw === null) {
         this.#waiting = this.#waiting.filter((other) => other !== add);
         throw error;
       }
       add.withdraw();
-      throw wait.signal.aborted ? outcomeUnknown(this.#what, error) : error;
+      throw ctx.signal.aborted ? outcomeUnknown(this.#what, error) : error;
     }
   }
 

@@ -4,7 +4,7 @@ import type { QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { type Ending, hasCode, Wait } from "../context/operation-context.ts";
+import { type EndSignal, hasCode, OperationContext } from "../context/operation-context.ts";
 import { released } from "./errors.ts";
 import type { HeldLock } from "./held-lock.ts";
 
@@ -14,7 +14,7 @@ export interface HoldSource {
   readonly what: string;
   readonly clock: Clock;
   /** The hold ends with it. `check` compares its deadline with the clock. */
-  readonly lease: Ending & { check(): boolean };
+  readonly lease: EndSignal & { check(): boolean };
   /** Releases the resource on the server. Called at most once, after `signal` was aborted. */
   drop(): Promise<void>;
   report(event: HoldEvent, state: HoldState): void;
@@ -71,8 +71,8 @@ export class HoldState {
     const { what, clock } = this.#source;
     const deletion = this.giveUp(() => released(what));
     if (options.signal === undefined && options.timeoutMs === undefined) return await deletion;
-    using wait = new Wait(clock, { ...options, what: `release of ${what}` });
-    await wait.for(deletion);
+    using ctx = new OperationContext(clock, { ...options, what: `release of ${what}` });
+    await ctx.race(deletion);
   }
 
   /** Ends the hold locally, then releases the resource on the server. */

@@ -5,7 +5,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { hasCode, isRetryable, Wait } from "../context/operation-context.ts";
+import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import type { HeldLock } from "./held-lock.ts";
 
 /** The work of a leader. It must return soon after `signal` aborts: leadership is ending, or the caller is stopping. */
@@ -15,7 +15,7 @@ type Term = HeldLock & { readonly challenged?: AbortSignal };
 
 export function keepLeading<L extends Term>(...call: Parameters<typeof campaignLoop<L>>): Promise<void> {
   const ended = campaignLoop(...call);
-  // As in `endOf`: a member's failure is logged, and must not crash a process that does not await this.
+  // As in `endedPromise`: a member's failure is logged, and must not crash a process that does not await this.
   const reported: Promise<void> = ended.catch((error: unknown) => {
     if (isMemberFailure(error)) reported.catch(() => undefined);
     throw error;
@@ -34,20 +34,20 @@ async function campaignLoop<L extends Term>(
   options: Pick<CallOptions, "signal"> | undefined,
 ): Promise<void> {
   is.callback(lead, "election.keepLeading", "lead");
-  using wait = new Wait(host.clock, checkOptions("election.keepLeading", options, is.SIGNAL));
+  using ctx = new OperationContext(host.clock, checkOptions("election.keepLeading", options, is.SIGNAL));
   const backoff = new Backoff(host.random, 100);
-  while (!wait.over) {
+  while (!ctx.isDone) {
     let leadership: L | null = null;
     try {
-      leadership = await campaign({ signal: wait.signal, timeoutMs: Number.POSITIVE_INFINITY });
+      leadership = await campaign({ signal: ctx.signal, timeoutMs: Number.POSITIVE_INFINITY });
       backoff.reset();
     } catch (error) {
       if (hasCode(error, "CLOSED") && isMemberFailure(error)) throw error;
-      if (wait.over || hasCode(error, "CLOSED", "SESSION_CLOSED")) return;
+      if (ctx.isDone || hasCode(error, "CLOSED", "SESSION_CLOSED")) return;
       if (!canCampaignAfter(error)) throw error;
     }
-    if (leadership !== null && (await serve(leadership, lead, wait.signal)) === "finished") return;
-    await wait.sleep(backoff.next()).catch(() => undefined);
+    if (leadership !== null && (await serve(leadership, lead, ctx.signal)) === "finished") return;
+    await ctx.sleep(backoff.next()).catch(() => undefined);
   }
 }
 

@@ -14,11 +14,11 @@
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { onceIfZero, Wait } from "../context/operation-context.ts";
+import { OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
 import { follow } from "../kv/list-and-watch.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { rangeRequest } from "../kv/requests.ts";
-import { clusterWait } from "../session/cluster-wait.ts";
+import { clusterContext } from "../session/cluster-context.ts";
 import { closedSharing } from "../session/errors.ts";
 import type { SessionSource } from "../session/session.ts";
 import { numberOf } from "./counter.ts";
@@ -48,11 +48,11 @@ export class Latch {
     count = is.integer(1)(count, "latch.set", "count");
     options = checkOptions("latch.set", options, is.CALL);
     const wanted = `${count}`;
-    using wait = clusterWait(this.#source.store, { ...options, what: this.#what });
+    using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
     for (;;) {
-      const created = await this.#register.compareAndSet(0, wanted, wait.call());
+      const created = await this.#register.compareAndSet(0, wanted, ctx.callOptions());
       if (created !== null) return;
-      const { kvs } = await wait.for(this.#source.store.range(rangeRequest(this.#register.key), wait.call()));
+      const { kvs } = await ctx.race(this.#source.store.range(rangeRequest(this.#register.key), ctx.callOptions()));
       const [found] = kvs;
       // Deleted just now.
       if (found === undefined) continue;
@@ -91,14 +91,14 @@ export class Latch {
   async wait(options?: CallOptions): Promise<void> {
     options = checkOptions("latch.wait", options, is.CALL);
     const { store } = this.#source;
-    using wait = new Wait(store.clock, { ...onceIfZero(options), what: this.#what });
+    using ctx = new OperationContext(store.clock, { ...tryOnceIfZeroTimeout(options), what: this.#what });
     const range = { key: this.#register.key, rangeEnd: "" };
-    for await (const { kvs } of follow(store, range, { signal: wait.signal })) {
+    for await (const { kvs } of follow(store, range, { signal: ctx.signal })) {
       const kv = kvs.get(this.#register.key);
       if (kv !== undefined && numberOf(kv.value, this.#what) === 0n) return;
-      wait.beforeBlocking();
+      ctx.beforeBlocking();
     }
-    wait.check();
+    ctx.throwIfDone();
     throw closedSharing();
   }
 }

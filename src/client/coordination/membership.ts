@@ -18,7 +18,7 @@ import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
 import { stoppable } from "../connection/stoppable.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { follow } from "../kv/list-and-watch.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { getOp, isAbsent, isCreatedAt, prefixRange, rangeAt, rangeRequest } from "../kv/requests.ts";
@@ -54,12 +54,12 @@ export class Membership extends Hold {
     options = checkOptions("membership.update", options, is.CALL);
     this.assertHeld();
     const { session, key } = this;
-    using wait = new Wait(session.store.clock, { ...options, what: this.what }, session);
+    using ctx = new OperationContext(session.store.clock, { ...options, what: this.what }, session);
     const request = { compare: [isCreatedAt(key, Number(this.fence))], success: [], failure: [] };
-    const settled = await wait.write(this.what, () =>
-      session.writes.transact(request, { key, value: byteStringOfText(value) }, wait),
+    const settled = await ctx.raceWrite(this.what, () =>
+      session.writes.transact(request, { key, value: byteStringOfText(value) }, ctx),
     );
-    if (!settled.applied) await throwKeyLost(session, this.what, wait);
+    if (!settled.applied) await throwKeyLost(session, this.what, ctx);
   }
 
   /** Leaves the group. An alias of `release`. */
@@ -94,8 +94,8 @@ export class Group {
     options = checkOptions("group.join", options, ACQUIRE);
     const what = `member ${JSON.stringify(name)} of ${this.#what}`;
     const key = this.#prefix + byteStringOfText(name);
-    const place = await admit(this.#source, { ...options, what }, (session, wait) =>
-      this.#join(session, key, value, what, wait),
+    const place = await admit(this.#source, { ...options, what }, (session, ctx) =>
+      this.#join(session, key, value, what, ctx),
     );
     return new Membership(what, place);
   }
@@ -131,9 +131,9 @@ export class Group {
     }
   }
 
-  async #join(session: Session, key: ByteString, value: string, what: string, wait: Wait): Promise<Place> {
+  async #join(session: Session, key: ByteString, value: string, what: string, ctx: OperationContext): Promise<Place> {
     const request = { compare: [isAbsent(key)], success: [], failure: [getOp(key)] };
-    const settled = await session.writes.take(request, { key, value: byteStringOfText(value) }, wait);
+    const settled = await session.writes.take(request, { key, value: byteStringOfText(value) }, ctx);
     if (settled.applied) return { session, key, revision: settled.revision };
     throw taken(what, rangeAt(settled.responses, 0).kvs[0]?.lease ?? 0n);
   }

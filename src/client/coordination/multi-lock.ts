@@ -16,7 +16,7 @@
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { type Wait } from "../context/operation-context.ts";
+import { type OperationContext } from "../context/operation-context.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { timeLockWait } from "../telemetry/lock-wait.ts";
@@ -106,17 +106,15 @@ export class MultiLock {
   /** Waits for all locks. @throws QuorateError on timeout, abort or loss of a waiter key; no lock is then held */
   async acquire(options?: CallOptions): Promise<MultiHold> {
     options = checkOptions("multiLock.acquire", options, ACQUIRE);
-    const entering = admit(this.#source, { ...options, what: this.#what }, (session, wait) =>
-      this.#enter(session, wait),
-    );
+    const entering = admit(this.#source, { ...options, what: this.#what }, (session, ctx) => this.#enter(session, ctx));
     return this.#hold(await timeLockWait({ clock: this.#source.store.clock, kind: "multiLock" }, entering));
   }
 
   /** Acquires all locks without waiting. Returns null if any has a holder or waiter. */
   async tryAcquire(options?: CallOptions): Promise<MultiHold | null> {
     options = checkOptions("multiLock.tryAcquire", options, ACQUIRE);
-    const places = await admit(this.#source, { ...options, what: this.#what }, (session, wait) =>
-      this.#tryEnter(session, wait),
+    const places = await admit(this.#source, { ...options, what: this.#what }, (session, ctx) =>
+      this.#tryEnter(session, ctx),
     );
     return places === null ? null : this.#hold(places);
   }
@@ -131,10 +129,10 @@ export class MultiLock {
     return result;
   }
 
-  async #enter(session: Session, wait: Wait): Promise<ReadonlyMap<string, Place>> {
+  async #enter(session: Session, ctx: OperationContext): Promise<ReadonlyMap<string, Place>> {
     const places = new Map<string, Place>();
     try {
-      for (const [name, entrance] of this.#entrances) places.set(name, await entrance.enterIn(session, wait));
+      for (const [name, entrance] of this.#entrances) places.set(name, await entrance.enterIn(session, ctx));
       return places;
     } catch (error) {
       this.#leave(places);
@@ -142,12 +140,12 @@ export class MultiLock {
     }
   }
 
-  async #tryEnter(session: Session, wait: Wait): Promise<ReadonlyMap<string, Place> | null> {
+  async #tryEnter(session: Session, ctx: OperationContext): Promise<ReadonlyMap<string, Place> | null> {
     const places = new Map<string, Place>();
     let all = false;
     try {
       for (const [name, entrance] of this.#entrances) {
-        const place = await entrance.tryEnterIn(session, wait);
+        const place = await entrance.tryEnterIn(session, ctx);
         if (place === null) return null;
         places.set(name, place);
       }

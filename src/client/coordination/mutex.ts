@@ -24,7 +24,7 @@
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { described, prefixOf } from "../kv/names.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
@@ -93,9 +93,9 @@ export class Mutex {
     options = checkOptions("lock.acquire", options, ACQUIRE);
     const { what } = this.#entrance.line;
     if (this.#reentry === null) return new Lock(what, await timeLockWait(this.#timed, this.#entrance.enter(options)));
-    using wait = new Wait(this.#source.store.clock, { ...options, what });
-    const call = (): CallOptions => (options.timeoutMs === 0 ? options : { signal: wait.signal });
-    const entering = this.#reentry.enter(wait, () => this.#entrance.enter(call()));
+    using ctx = new OperationContext(this.#source.store.clock, { ...options, what });
+    const call = (): CallOptions => (options.timeoutMs === 0 ? options : { signal: ctx.signal });
+    const entering = this.#reentry.enter(ctx, () => this.#entrance.enter(call()));
     const { place, drop } = await timeLockWait(this.#timed, entering);
     return new Lock(what, place, drop);
   }

@@ -25,7 +25,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, Compare, KeyValue } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { follow } from "../kv/list-and-watch.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { comparison, deleteOp, isAbsent, isCreatedAt, prefixRange, rangeRequest } from "../kv/requests.ts";
@@ -94,8 +94,8 @@ export class RankedLeadership extends Hold {
       if (highest === null || highest.number <= this.number) continue;
       const reason = handedOver(this.what, highest.number);
       this.#challenged.abort(reason);
-      using wait = new Wait(store.clock, { signal: this.signal });
-      await wait.sleep(handOverMs);
+      using ctx = new OperationContext(store.clock, { signal: this.signal });
+      await ctx.sleep(handOverMs);
       await this.giveUp(() => reason);
       return;
     }
@@ -134,12 +134,12 @@ export class RankedElection {
     options = checkOptions("rankedElection.campaign", options, ACQUIRE);
     const { number, value = "" } = nested(CANDIDACY)(candidacy, "rankedElection.campaign", "candidacy");
     const { prefix } = this.#candidates;
-    const place = await admit(this.#source, { ...options, what: this.#what }, async (session, wait) => {
+    const place = await admit(this.#source, { ...options, what: this.#what }, async (session, ctx) => {
       const joining = { prefix, value: `${number}`, compare: this.#areRanked };
-      const candidate = await this.#candidates.tryJoin(session, wait, joining);
+      const candidate = await this.#candidates.tryJoin(session, ctx, joining);
       if (candidate === null) throw mismatch(this.#what, "unranked candidates", "ranked ones");
       const mandate = `${number} ${candidate.key.slice(prefix.length)} ${byteStringOfText(value)}`;
-      return await this.#candidates.orLeave(candidate, this.#rise(candidate, mandate, wait));
+      return await this.#candidates.orLeave(candidate, this.#rise(candidate, mandate, ctx));
     });
     return new RankedLeadership(this.#what, place, number, prefix, this.#handOverMs);
   }
@@ -177,31 +177,31 @@ export class RankedElection {
     );
   }
 
-  async #rise(candidate: Place, mandate: ByteString, wait: Wait): Promise<Place> {
+  async #rise(candidate: Place, mandate: ByteString, ctx: OperationContext): Promise<Place> {
     const { store } = this.#source;
     const { prefix } = this.#candidates;
-    for await (const { kvs, revision } of follow(store, prefixRange(this.#prefix), { signal: wait.signal })) {
+    for await (const { kvs, revision } of follow(store, prefixRange(this.#prefix), { signal: ctx.signal })) {
       if (kvs.get(candidate.key)?.createRevision !== candidate.revision) break;
       if (kvs.has(this.#office)) {
-        wait.beforeBlocking();
+        ctx.beforeBlocking();
         continue;
       }
       const candidates = [...kvs.values()].filter(({ key }) => key.startsWith(prefix));
       if (highestOf(candidates)?.kv.key !== candidate.key) {
-        wait.beforeBlocking();
+        ctx.beforeBlocking();
         continue;
       }
-      const place = await this.#take(candidate, mandate, revision, wait);
+      const place = await this.#take(candidate, mandate, revision, ctx);
       if (place !== null) return place;
     }
-    wait.check();
+    ctx.throwIfDone();
     // Looks again whether it is gone, and whose fault that is.
-    await this.#candidates.look(candidate, [], wait);
+    await this.#candidates.look(candidate, [], ctx);
     throw evicted(this.#what);
   }
 
   /** Takes the office if it is free and no candidate came since `revision`. */
-  async #take(candidate: Place, mandate: ByteString, revision: number, wait: Wait): Promise<Place | null> {
+  async #take(candidate: Place, mandate: ByteString, revision: number, ctx: OperationContext): Promise<Place | null> {
     const { session } = candidate;
     const { key, rangeEnd } = prefixRange(this.#candidates.prefix);
     const request = {
@@ -213,7 +213,7 @@ export class RankedElection {
       success: [deleteOp(candidate.key)],
       failure: [],
     };
-    const settled = await session.writes.take(request, { key: this.#office, value: mandate }, wait);
+    const settled = await session.writes.take(request, { key: this.#office, value: mandate }, ctx);
     // What did not hold is a change that is told soon.
     return settled.applied ? { session, key: this.#office, revision: settled.revision } : null;
   }

@@ -20,7 +20,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
-import { hasCode, onceIfZero, Wait } from "../context/operation-context.ts";
+import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { comparison, putOp, rangeRequest } from "../kv/requests.ts";
 import { numberOf } from "./counter.ts";
@@ -65,53 +65,53 @@ export class RateLimiter {
   /** Takes a slot in the current window without waiting. Returns false if the limit is reached. */
   async tryAcquire(options?: CallOptions): Promise<boolean> {
     options = checkOptions("rateLimiter.tryAcquire", options, is.CALL);
-    using wait = new Wait(this.#store.clock, { ...onceIfZero(options), what: this.#what });
-    return (await this.#tryOnce(wait)).admitted;
+    using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), what: this.#what });
+    return (await this.#tryOnce(ctx)).admitted;
   }
 
   /** Waits for a slot. Waiters are not served in order. */
   async acquire(options?: CallOptions): Promise<void> {
     options = checkOptions("rateLimiter.acquire", options, is.CALL);
-    using wait = new Wait(this.#store.clock, { ...onceIfZero(options), what: this.#what });
+    using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), what: this.#what });
     const line = new Line(this.#store, this.#key, this.#what);
     for (;;) {
-      const { admitted, revision } = await this.#tryOnce(wait);
+      const { admitted, revision } = await this.#tryOnce(ctx);
       if (admitted) return;
-      await line.gone(this.#key, revision, wait);
+      await line.gone(this.#key, revision, ctx);
     }
   }
 
   /** @returns the revision at which the window was full */
-  async #tryOnce(wait: Wait): Promise<{ readonly admitted: boolean; readonly revision: number }> {
+  async #tryOnce(ctx: OperationContext): Promise<{ readonly admitted: boolean; readonly revision: number }> {
     const backoff = new Backoff(this.#store.random);
     for (;;) {
-      const { kvs, header } = await wait.for(this.#store.range(rangeRequest(this.#key), wait.call()));
+      const { kvs, header } = await ctx.race(this.#store.range(rangeRequest(this.#key), ctx.callOptions()));
       const window = kvs[0] ?? null;
       const count = numberOf(window?.value ?? null, this.#what);
       if (count >= this.limit) return { admitted: false, revision: header.revision };
-      if (await this.#count(window, count + 1n, wait)) return { admitted: true, revision: header.revision };
-      await wait.sleep(backoff.next());
+      if (await this.#count(window, count + 1n, ctx)) return { admitted: true, revision: header.revision };
+      await ctx.sleep(backoff.next());
     }
   }
 
   /** Counts one in a window that is as it was seen, or in a new one. Returns whether it was so still. */
-  async #count(window: KeyValue | null, count: bigint, wait: Wait): Promise<boolean> {
+  async #count(window: KeyValue | null, count: bigint, ctx: OperationContext): Promise<boolean> {
     const store = this.#store;
-    const lease = window?.lease ?? (await wait.for(store.grantLease(this.#ttlSeconds, 0n, wait.call()))).id;
+    const lease = window?.lease ?? (await ctx.race(store.grantLease(this.#ttlSeconds, 0n, ctx.callOptions()))).id;
     let counted = false;
     try {
       const compare = [comparison(this.#key, { modRevision: window?.modRevision ?? 0 })];
       const request = { compare, success: [putOp(this.#key, `${count}`, lease)], failure: [] };
       // Its signal goes with the call, so that what has left and is given up is told as of unknown outcome.
-      counted = (await store.txn(request, wait.call())).succeeded;
-      if (counted && window === null) await this.#begin(lease, wait);
+      counted = (await store.txn(request, ctx.callOptions())).succeeded;
+      if (counted && window === null) await this.#begin(lease, ctx);
       return counted;
     } catch (error) {
       counted = hasCode(error, "OUTCOME_UNKNOWN");
       // The window is over.
       if (hasCode(error, "LEASE_NOT_FOUND")) return false;
       // It never left: then its end is that of the wait.
-      if (hasCode(error, "ABORTED")) wait.check();
+      if (hasCode(error, "ABORTED")) ctx.throwIfDone();
       throw error;
     } finally {
       // A lease on which nothing hangs would end by itself.
@@ -120,9 +120,9 @@ export class RateLimiter {
   }
 
   /** The lease has run since it was granted, the window begins only now. */
-  async #begin(lease: LeaseId, wait: Wait): Promise<void> {
+  async #begin(lease: LeaseId, ctx: OperationContext): Promise<void> {
     try {
-      await this.#store.keepLeaseAlive(lease, wait.call());
+      await this.#store.keepLeaseAlive(lease, ctx.callOptions());
     } catch {
       // Whoever was counted is let in.
     }

@@ -1,5 +1,5 @@
 import { assert } from "../../errors.ts";
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 
 /** One of the times that a place was entered. */
 export interface Entry<Place> {
@@ -29,13 +29,13 @@ export class Reentry<Place> {
   }
 
   /** Enters again, or gets the place by `get`, one at a time: who comes meanwhile waits for that, and then is in too. */
-  async enter(wait: Wait, get: () => Promise<Place>): Promise<Entry<Place>> {
+  async enter(ctx: OperationContext, get: () => Promise<Place>): Promise<Entry<Place>> {
     for (;;) {
       const again = this.again();
       if (again !== null) return again;
       if (this.#entering === null) break;
       // If it fails, the next in turn tries for itself.
-      await wait.for(this.#entering.catch(() => undefined));
+      await ctx.race(this.#entering.catch(() => undefined));
     }
     return await this.#alone(async () => this.#entered(await get()));
   }

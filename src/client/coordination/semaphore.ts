@@ -27,7 +27,7 @@ import { type ByteString, type RequestOp, SortOrder, SortTarget } from "../../sh
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
-import { hasCode, isRetryable, type Wait } from "../context/operation-context.ts";
+import { hasCode, isRetryable, type OperationContext } from "../context/operation-context.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
@@ -96,9 +96,9 @@ export class Semaphore {
   /** Waits until enough permits are free and all earlier waiters have been served. */
   async acquire(given: AcquireOptions = {}): Promise<Permit> {
     const { permits = 1, ...options } = checkOptions("semaphore.acquire", given, this.#acquireSpec);
-    const entering = admit(this.#source, { ...options, what: this.#line.what }, async (session, wait) => {
-      const joined = await this.#join(session, permits, wait);
-      return await this.#line.orLeave(joined, this.#turn(joined, permits, wait));
+    const entering = admit(this.#source, { ...options, what: this.#line.what }, async (session, ctx) => {
+      const joined = await this.#join(session, permits, ctx);
+      return await this.#line.orLeave(joined, this.#turn(joined, permits, ctx));
     });
     return new Permit(this.#line.what, await timeLockWait(this.#timed, entering));
   }
@@ -109,9 +109,9 @@ export class Semaphore {
     const place = await admit(
       this.#source,
       { ...options, what: this.#line.what },
-      async (session, wait): Promise<Place | null> => {
-        const joined = await this.#join(session, permits, wait);
-        return await this.#line.orLeave(joined, this.#atOnce(joined, permits, wait));
+      async (session, ctx): Promise<Place | null> => {
+        const joined = await this.#join(session, permits, ctx);
+        return await this.#line.orLeave(joined, this.#atOnce(joined, permits, ctx));
       },
     );
     return place === null ? null : new Permit(this.#line.what, place);
@@ -146,7 +146,7 @@ export class Semaphore {
     return `${this.#line.prefix}of${this.permits}-`;
   }
 
-  async #join(session: Session, permits: number, wait: Wait): Promise<Joined> {
+  async #join(session: Session, permits: number, ctx: OperationContext): Promise<Joined> {
     const joining = {
       prefix: this.#waiterPrefix,
       value: byteStringOfText(this.#label === "" ? `${permits}` : `${permits} ${this.#label}`),
@@ -154,14 +154,14 @@ export class Semaphore {
       reads: [this.#nearest(permits)],
     };
     for (;;) {
-      const joined = await this.#line.tryJoin(session, wait, joining);
+      const joined = await this.#line.tryJoin(session, ctx, joining);
       if (joined !== null) return joined;
-      await this.#agree(session, wait);
+      await this.#agree(session, ctx);
     }
   }
 
   /** Sets the limit if it is absent and no holder or waiter uses another. @throws QuorateError `MISMATCH` */
-  async #agree(session: Session, wait: Wait): Promise<void> {
+  async #agree(session: Session, ctx: OperationContext): Promise<void> {
     const all = prefixRange(`${this.#line.prefix}of`);
     const same = prefixRange(this.#waiterPrefix);
     const conflicts = [
@@ -175,26 +175,26 @@ export class Semaphore {
       failure: conflicts.map(({ key, rangeEnd }) => getOp(key, { rangeEnd, limit: 1 })),
     };
     try {
-      const { succeeded, responses } = await wait.for(this.#store.txn(request, wait.call()));
+      const { succeeded, responses } = await ctx.race(this.#store.txn(request, ctx.callOptions()));
       if (succeeded) return;
       const [limit, before, after] = conflicts.map((_, at) => rangeAt(responses, at).kvs[0]);
       const found = limit?.value ?? (before ?? after)?.key.slice(all.key.length).split("-")[0];
       if (found !== `${this.permits}`) throw mismatch(this.#line.what, `${found} permits`, `${this.permits}`);
     } catch (error) {
       if (hasCode(error, "LEASE_NOT_FOUND")) session.gone(error);
-      wait.check();
+      ctx.throwIfDone();
       // Whoever set it, the same is found in it when it is looked at again.
       if (!isResponseLost(error) && !isRetryable(error)) throw noSpaceOf(error) ?? error;
-      await wait.sleep(new Backoff(this.#store.random, 100).next());
+      await ctx.sleep(new Backoff(this.#store.random, 100).next());
     }
   }
 
-  async #turn(place: Joined, wanted: number, wait: Wait): Promise<Place> {
+  async #turn(place: Joined, wanted: number, ctx: OperationContext): Promise<Place> {
     const backoff = new Backoff(this.#store.random);
     let { view } = place;
     for (;;) {
       try {
-        view ??= await this.#line.look(place, [this.#nearest(wanted, place.revision)], wait);
+        view ??= await this.#line.look(place, [this.#nearest(wanted, place.revision)], ctx);
         const ahead = this.#ahead(view);
         let taken = sum(ahead);
         if (taken + wanted <= this.permits) return place;
@@ -203,19 +203,19 @@ export class Semaphore {
           ahead.delete(key);
           return taken + wanted <= this.permits;
         };
-        await this.#line.deletions(rangeAround([...ahead.keys()]), view.revision, isEnough, wait);
+        await this.#line.deletions(rangeAround([...ahead.keys()]), view.revision, isEnough, ctx);
         backoff.reset();
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         if (!isRetryable(error)) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
       view = null;
     }
   }
 
-  async #atOnce(place: Joined, wanted: number, wait: Wait): Promise<Place | null> {
-    const view = place.view ?? (await this.#line.look(place, [this.#nearest(wanted, place.revision)], wait));
+  async #atOnce(place: Joined, wanted: number, ctx: OperationContext): Promise<Place | null> {
+    const view = place.view ?? (await this.#line.look(place, [this.#nearest(wanted, place.revision)], ctx));
     if (sum(this.#ahead(view)) + wanted <= this.permits) return place;
     this.#line.leave(place);
     return null;

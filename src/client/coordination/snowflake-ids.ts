@@ -20,7 +20,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, RangeResult } from "../../shared/wire/kv.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { described, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
@@ -71,13 +71,13 @@ export class SnowflakeIds {
     if (options !== undefined) options = checkOptions("snowflakeIds.next", options, is.CALL);
     const first = this.#atOnce();
     if (first !== null) return first;
-    using wait = new Wait(this.#source.store.clock, { ...options, what: this.#what });
+    using ctx = new OperationContext(this.#source.store.clock, { ...options, what: this.#what });
     for (;;) {
       // Whoever asks waits for as long as it wants, the preparing goes on for all.
       this.#preparing ??= this.#prepare().finally(() => {
         this.#preparing = null;
       });
-      await wait.for(this.#preparing);
+      await ctx.race(this.#preparing);
       const id = this.#atOnce();
       if (id !== null) return id;
     }
@@ -108,25 +108,25 @@ export class SnowflakeIds {
   }
 
   async #prepare(): Promise<void> {
-    await admit(this.#source, {}, async (session, wait) => {
-      if (this.#worker?.hold.held !== true) await this.#hire(session, wait);
-      else await this.#reserve(this.#worker, wait);
+    await admit(this.#source, {}, async (session, ctx) => {
+      if (this.#worker?.hold.held !== true) await this.#hire(session, ctx);
+      else await this.#reserve(this.#worker, ctx);
     });
   }
 
   /** Takes a number that nobody has, beginning anywhere, so that few try the same. */
-  async #hire(session: Session, wait: Wait): Promise<void> {
+  async #hire(session: Session, ctx: OperationContext): Promise<void> {
     const first = this.#source.store.random.uint32() % WORKERS;
     for (let at = 0; at < WORKERS; at++) {
       const number = (first + at) % WORKERS;
       const key = `${this.#prefix}worker/${number}`;
       const request = { compare: [isAbsent(key)], success: [getOp(this.#until(number))], failure: [] };
-      const settled = await session.writes.take(request, { key, value: "" }, wait);
+      const settled = await session.writes.take(request, { key, value: "" }, ctx);
       if (!settled.applied) continue;
       const hold = new Hold(`worker ${number} of ${this.#what}`, { session, key, revision: settled.revision });
       try {
         const found = settled.responses === null ? null : rangeAt(settled.responses, 0);
-        await this.#begin(hold, number, found ?? (await this.#askUntil(number, wait)), wait);
+        await this.#begin(hold, number, found ?? (await this.#askUntil(number, ctx)), ctx);
         return;
       } catch (error) {
         // There are not so many that each attempt could keep one.
@@ -138,21 +138,21 @@ export class SnowflakeIds {
   }
 
   /** Gives out ids behind those that a worker with this number may have given before. */
-  async #begin(hold: Hold, number: number, { kvs }: RangeResult, wait: Wait): Promise<void> {
+  async #begin(hold: Hold, number: number, { kvs }: RangeResult, ctx: OperationContext): Promise<void> {
     const until = Number(numberOf(kvs[0]?.value ?? null, this.#what));
     // Behind this program's own ids, too: the wall clock may have gone back since the last of them.
     const time = Math.max(until - 1, this.#worker?.time ?? 0);
     const worker = { hold, number: BigInt(number), until, time, sequence: SEQUENCES - 1 };
-    await this.#reserve(worker, wait);
+    await this.#reserve(worker, ctx);
     this.#worker = worker;
   }
 
-  #askUntil(number: number, wait: Wait): Promise<RangeResult> {
-    return wait.for(this.#source.store.range(rangeRequest(this.#until(number)), wait.call()));
+  #askUntil(number: number, ctx: OperationContext): Promise<RangeResult> {
+    return ctx.race(this.#source.store.range(rangeRequest(this.#until(number)), ctx.callOptions()));
   }
 
   /** May be made twice: it only ever grows, and only this worker's holder makes it. */
-  async #reserve(worker: Minter, wait: Wait): Promise<void> {
+  async #reserve(worker: Minter, ctx: OperationContext): Promise<void> {
     const now = this.#source.store.clock.wallClock() - EPOCH_MS;
     const until = Math.max(now, worker.time) + RESERVE_MS;
     const key = this.#until(Number(worker.number));
@@ -163,7 +163,7 @@ export class SnowflakeIds {
       failure: [],
     };
     const mark = { key: worker.hold.key, value: `${until}` };
-    const settled = await wait.for(session.writes.transact(request, mark));
+    const settled = await ctx.race(session.writes.transact(request, mark));
     if (settled.applied) worker.until = until;
     else await worker.hold[Symbol.asyncDispose]();
   }

@@ -29,7 +29,7 @@ import {
 } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { ReadOptions, Store } from "../connection/store.ts";
-import { hasCode, isRetryable, type Wait } from "../context/operation-context.ts";
+import { hasCode, isRetryable, type OperationContext } from "../context/operation-context.ts";
 import { getOp, isAbsent, isCreatedAt, prefixRange, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session } from "../session/session.ts";
 import { evicted } from "./errors.ts";
@@ -80,20 +80,20 @@ export class Line {
   }
 
   /** Takes a place. When the caller does not wait for it, the place is left as soon as it was got. */
-  async join(session: Session, wait: Wait, joining: Omit<Joining, "compare">): Promise<Joined> {
+  async join(session: Session, ctx: OperationContext, joining: Omit<Joining, "compare">): Promise<Joined> {
     for (;;) {
-      const place = await this.tryJoin(session, wait, joining);
+      const place = await this.tryJoin(session, ctx, joining);
       if (place !== null) return place;
     }
   }
 
   /** `join`; null: `compare` did not hold. */
-  async tryJoin(session: Session, wait: Wait, joining: Joining): Promise<Joined | null> {
+  async tryJoin(session: Session, ctx: OperationContext, joining: Joining): Promise<Joined | null> {
     const { prefix, value = "", compare = [], reads = [] } = joining;
     // A key of its own for each attempt: what is found there later can only be this one's.
     const key = `${prefix}${session.id.toString(16)}.${session.nextNumber()}`;
     const request = { compare: [isAbsent(key), ...compare], success: reads, failure: [] };
-    const settled = await session.writes.take(request, { key, value }, wait);
+    const settled = await session.writes.take(request, { key, value }, ctx);
     if (!settled.applied) return null;
     const { responses, revision } = settled;
     return { session, key, revision, view: responses === null ? null : { responses, revision } };
@@ -110,9 +110,9 @@ export class Line {
    * @param blocking prefix of the keys that do: all of the line, or a part of it
    * @throws QuorateError `EVICTED`, or what ended the wait
    */
-  async turn(place: Joined, blocking: ByteString, wait: Wait): Promise<Place> {
+  async turn(place: Joined, blocking: ByteString, ctx: OperationContext): Promise<Place> {
     if (place.view !== null && rangeAt(place.view.responses, 0).kvs.length === 0) return place;
-    return await this.orLeave(place, this.#turn(place, blocking, wait));
+    return await this.orLeave(place, this.#turn(place, blocking, ctx));
   }
 
   /** What `promise` gives; leaves the place when it is rejected. */
@@ -125,12 +125,12 @@ export class Line {
     }
   }
 
-  async #turn(place: Joined, blocking: ByteString, wait: Wait): Promise<Place> {
+  async #turn(place: Joined, blocking: ByteString, ctx: OperationContext): Promise<Place> {
     const backoff = new Backoff(this.store.random);
     let { view } = place;
     for (;;) {
       try {
-        view ??= await this.look(place, [nearest(blocking, place.revision)], wait);
+        view ??= await this.look(place, [nearest(blocking, place.revision)], ctx);
         const ahead = rangeAt(view.responses, 0).kvs[0];
         if (ahead === undefined) return place;
         const { createRevision } = ahead;
@@ -138,28 +138,28 @@ export class Line {
           createRevision < place.revision,
           `${this.what}: place ${place.revision} was to wait for ${createRevision}, which came later`,
         );
-        await this.gone(ahead.key, view.revision, wait);
+        await this.gone(ahead.key, view.revision, ctx);
         backoff.reset();
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         if (!isRetryable(error)) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
       view = null;
     }
   }
 
   /** Reads in one transaction with the proof that the place is in the line still. @throws QuorateError `EVICTED` */
-  async look(place: Place, reads: readonly RequestOp[], wait: Wait): Promise<View> {
+  async look(place: Place, reads: readonly RequestOp[], ctx: OperationContext): Promise<View> {
     const request = { compare: [isCreatedAt(place.key, place.revision)], success: reads, failure: [] };
-    const reply = await wait.for(this.store.txn(request, wait.call()));
-    if (!reply.succeeded) await throwKeyLost(place.session, this.what, wait);
+    const reply = await ctx.race(this.store.txn(request, ctx.callOptions()));
+    if (!reply.succeeded) await throwKeyLost(place.session, this.what, ctx);
     return { responses: reply.responses, revision: reply.header.revision };
   }
 
   /** Resolves when a key that existed at a revision is deleted, or when that has to be looked at again. */
-  async gone(key: ByteString, revision: number, wait: Wait): Promise<void> {
-    await this.deletions({ key, rangeEnd: "" }, revision, () => true, wait);
+  async gone(key: ByteString, revision: number, ctx: OperationContext): Promise<void> {
+    await this.deletions({ key, rangeEnd: "" }, revision, () => true, ctx);
   }
 
   /**
@@ -170,9 +170,9 @@ export class Line {
     range: { readonly key: ByteString; readonly rangeEnd: ByteString },
     revision: number,
     isEnough: (key: ByteString) => boolean,
-    wait: Wait,
+    ctx: OperationContext,
   ): Promise<void> {
-    wait.beforeBlocking();
+    ctx.beforeBlocking();
     const watching = new AbortController();
     const watch = this.store.watch(
       { ...range, startRevision: revision + 1, prevKv: false, without: ["put"], progress: false },
@@ -186,7 +186,7 @@ export class Line {
       }
     };
     try {
-      await wait.for(enough());
+      await ctx.race(enough());
     } finally {
       watching.abort();
     }
@@ -221,8 +221,8 @@ export function nearest(prefix: ByteString, before?: number, limit = 1): Request
  * Reports why a session's key is missing.
  * @throws QuorateError `SESSION_LOST` if the lease has expired, otherwise `EVICTED`
  */
-export async function throwKeyLost(session: Session, what: string, wait: Wait): Promise<never> {
-  if ((await wait.for(session.store.leaseState(session.id, false, wait.call()))).ttlSeconds < 0) {
+export async function throwKeyLost(session: Session, what: string, ctx: OperationContext): Promise<never> {
+  if ((await ctx.race(session.store.leaseState(session.id, false, ctx.callOptions()))).ttlSeconds < 0) {
     session.gone();
     session.assertHeld();
   }

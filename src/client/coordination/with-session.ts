@@ -1,5 +1,11 @@
 import { Backoff } from "../connection/backoff.ts";
-import { hasCode, isRetryable, onceIfZero, Wait, type WaitOptions } from "../context/operation-context.ts";
+import {
+  type ContextOptions,
+  hasCode,
+  isRetryable,
+  OperationContext,
+  tryOnceIfZeroTimeout,
+} from "../context/operation-context.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 
 /**
@@ -10,31 +16,31 @@ import type { Session, SessionSource } from "../session/session.ts";
  */
 export async function admit<T>(
   source: SessionSource,
-  options: WaitOptions | undefined,
-  enter: (session: Session, wait: Wait) => Promise<T>,
+  options: ContextOptions | undefined,
+  enter: (session: Session, ctx: OperationContext) => Promise<T>,
 ): Promise<T> {
   const { clock, random } = source.store;
-  options = onceIfZero(options);
-  using whole = new Wait(clock, options);
+  options = tryOnceIfZeroTimeout(options);
+  using outerCtx = new OperationContext(clock, options);
   const backoff = new Backoff(random);
-  let session = await first(source, options, whole, backoff);
+  let session = await first(source, options, outerCtx, backoff);
   for (;;) {
-    using wait = new Wait(clock, {}, whole, session);
+    using ctx = new OperationContext(clock, {}, outerCtx, session);
     try {
-      return await enter(session, wait);
+      return await enter(session, ctx);
     } catch (error) {
-      whole.check();
+      outerCtx.throwIfDone();
       if (!source.replaces || session.check()) throw error;
     }
-    session = await next(source, whole, backoff);
+    session = await next(source, outerCtx, backoff);
   }
 }
 
 /** Its error tells a wrong address from an outage. */
 async function first(
   source: SessionSource,
-  options: WaitOptions | undefined,
-  whole: Wait,
+  options: ContextOptions | undefined,
+  outerCtx: OperationContext,
   backoff: Backoff,
 ): Promise<Session> {
   try {
@@ -42,18 +48,18 @@ async function first(
   } catch (error) {
     // The address was right: the cluster's other members have not started yet, or it elects.
     if (!hasCode(error, "NO_LEADER")) throw error;
-    return await next(source, whole, backoff);
+    return await next(source, outerCtx, backoff);
   }
 }
 
 /** Later ones are waited for, whatever passes. */
-async function next(source: SessionSource, whole: Wait, backoff: Backoff): Promise<Session> {
+async function next(source: SessionSource, outerCtx: OperationContext, backoff: Backoff): Promise<Session> {
   for (;;) {
-    await whole.sleep(backoff.next());
+    await outerCtx.sleep(backoff.next());
     try {
-      return await source.current(whole.call());
+      return await source.current(outerCtx.callOptions());
     } catch (error) {
-      whole.check();
+      outerCtx.throwIfDone();
       if (!isRetryable(error)) throw error;
     }
   }

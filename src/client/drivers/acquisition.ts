@@ -9,7 +9,7 @@
  */
 import type { QuorateError } from "../../errors.ts";
 import { Backoff } from "../connection/backoff.ts";
-import { type Ending, hasCode, Wait } from "../context/operation-context.ts";
+import { type EndSignal, hasCode, OperationContext } from "../context/operation-context.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import type { Claim, ClaimRequest, Grant, LockDriver } from "./driver.ts";
 import { leaseClosed } from "./errors.ts";
@@ -29,7 +29,7 @@ export async function contend<C extends Claim>(
   runtime: Runtime,
   driver: LockDriver<C>,
   demand: Demand,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<Granted<C> | null> {
   const { what, blocking } = demand;
   // An "untilAcquired" queue can be busy while permits are free, so it cannot answer a non-blocking call.
@@ -38,23 +38,23 @@ export async function contend<C extends Claim>(
   for (;;) {
     if (queueing !== undefined && !runtime.queue.tryEnter(what)) {
       if (!blocking) return null;
-      await runtime.queue.enter(what, wait);
+      await runtime.queue.enter(what, ctx);
     }
     const acquisition = new Acquisition(runtime, driver, demand, queueing);
     try {
-      const granted = await acquisition.acquire(wait);
-      if (granted === null) await wait.for(acquisition.release());
+      const granted = await acquisition.acquire(ctx);
+      if (granted === null) await ctx.race(acquisition.release());
       return granted;
     } catch (error) {
       void acquisition.release();
-      if (wait.over || !hasCode(error, "SESSION_LOST")) throw error;
+      if (ctx.isDone || !hasCode(error, "SESSION_LOST")) throw error;
       backoff ??= new Backoff(runtime.random);
-      await runtime.backOff(what, wait, backoff, error);
+      await runtime.backOff(what, ctx, backoff, error);
     }
   }
 }
 
-export class Acquisition<C extends Claim = Claim> implements Ending {
+export class Acquisition<C extends Claim = Claim> implements EndSignal {
   readonly claim: C;
   readonly what: string;
   readonly #runtime: Runtime;
@@ -97,15 +97,15 @@ export class Acquisition<C extends Claim = Claim> implements Ending {
     );
   }
 
-  async acquire(wait: Wait): Promise<Granted<C> | null> {
+  async acquire(ctx: OperationContext): Promise<Granted<C> | null> {
     const attempt = (): Promise<Grant | null> => {
-      this.#inFlight = this.claim.acquire(wait);
+      this.#inFlight = this.claim.acquire(ctx);
       return this.#inFlight;
     };
-    const grant = await this.#runtime.retry(this.what, wait, attempt, keepsClaim);
+    const grant = await this.#runtime.retry(this.what, ctx, attempt, keepsClaim);
     this.#inFlight = null;
     if (grant === null) return null;
-    wait.check();
+    ctx.throwIfDone();
     const lease = grant.lease instanceof Lease ? grant.lease : new Lease(this.#runtime.clock, this.what, grant.lease);
     this.#lease = lease;
     this.#ownsLease = lease !== grant.lease;
@@ -146,7 +146,7 @@ export class Acquisition<C extends Claim = Claim> implements Ending {
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     if (this.#ownsLease) this.#lease?.stop();
     // Not `using`, which is slow in Node 24.
-    const wait = new Wait(runtime.clock, {}, runtime.connected);
+    const ctx = new OperationContext(runtime.clock, {}, runtime.connected);
     let lastAlive = runtime.clock.now();
     const mayExist = (): boolean => {
       // Without a grant, the claim may be attached to a session that only the driver knows.
@@ -154,17 +154,17 @@ export class Acquisition<C extends Claim = Claim> implements Ending {
       return runtime.clock.now() - lastAlive < runtime.backend.capabilities.takeoverMs;
     };
     try {
-      if (this.#inFlight !== null) await wait.for(this.#inFlight.catch(() => null));
+      if (this.#inFlight !== null) await ctx.race(this.#inFlight.catch(() => null));
       await runtime.retry(
         this.what,
-        wait,
-        () => this.claim.release(wait),
+        ctx,
+        () => this.claim.release(ctx),
         (error) => isTransient(error) && mayExist(),
       );
     } catch (error) {
-      if (!wait.over && !isTransient(error)) throw error;
+      if (!ctx.isDone && !isTransient(error)) throw error;
     } finally {
-      wait[Symbol.dispose]();
+      ctx[Symbol.dispose]();
       this.#leaveQueue();
     }
   }

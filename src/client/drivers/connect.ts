@@ -3,7 +3,7 @@ import { type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { messageOf } from "../context/error-message.ts";
-import { hasCode, Wait } from "../context/operation-context.ts";
+import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { unavailable } from "./errors.ts";
 
 export { DEFAULT_TTL_MS } from "../session/session.ts";
@@ -35,15 +35,15 @@ export const BACKEND: Spec<BackendOptions> = {
 /**
  * Opens a connection within the connect timeout. One that opens too late is closed.
  * @param target for messages, without secrets: `Redis at 127.0.0.1:6379`
- * @param open must close its sockets if it fails or `wait` ends. `note` records a cause to report on timeout
+ * @param open must close its sockets if it fails or `ctx` ends. `note` records a cause to report on timeout
  * @throws QuorateError `UNAVAILABLE`, `ABORTED`, or the one that `open` threw
  */
-export async function connectWithin<T extends { close(wait: Wait): unknown }>(
+export async function connectWithin<T extends { close(ctx: OperationContext): unknown }>(
   target: string,
   { connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS, signal }: Pick<BackendOptions, "connectTimeoutMs" | "signal">,
-  open: (wait: Wait, note: (cause: unknown) => void) => Promise<T>,
+  open: (ctx: OperationContext, note: (cause: unknown) => void) => Promise<T>,
 ): Promise<T> {
-  using wait = new Wait(nodeClock, {
+  using ctx = new OperationContext(nodeClock, {
     timeoutMs: connectTimeoutMs,
     what: `connecting to ${target}`,
     ...(signal && { signal }),
@@ -51,13 +51,13 @@ export async function connectWithin<T extends { close(wait: Wait): unknown }>(
   let noted: unknown;
   let opening: Promise<T> | undefined;
   try {
-    if (signal?.aborted) wait.check();
-    opening = open(wait, (cause) => {
-      if (!wait.over) noted = cause;
+    if (signal?.aborted) ctx.throwIfDone();
+    opening = open(ctx, (cause) => {
+      if (!ctx.isDone) noted = cause;
     });
-    return await wait.held(opening);
+    return await ctx.raceKeepingAlive(opening);
   } catch (error) {
-    opening?.then((late) => late.close(wait)).catch(() => undefined);
+    opening?.then((late) => late.close(ctx)).catch(() => undefined);
     const timedOut = hasCode(error, "TIMEOUT");
     if (error instanceof QuorateError && !timedOut) throw error;
     const cause = timedOut ? noted : error;

@@ -23,7 +23,7 @@ export class BackendCounter implements DistributedCounter {
 
   async get(options?: CallOptions): Promise<bigint> {
     options = checkOptions("counter.get", options, CALL);
-    return await this.#runtime.read(this.#what, options, (wait) => this.#driver.get(wait));
+    return await this.#runtime.read(this.#what, options, (ctx) => this.#driver.get(ctx));
   }
 
   add(delta: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
@@ -37,8 +37,8 @@ export class BackendCounter implements DistributedCounter {
   async #write(method: "add" | "set", given: bigint | number, options: CallOptions | undefined): Promise<bigint> {
     options = checkOptions(`counter.${method}`, options, CALL);
     const amount = wholeNumber(given, this.#what);
-    return await this.#runtime.call(this.#what, bounded(options), (wait) =>
-      this.#runtime.write(this.#what, wait, () => this.#driver[method](amount, wait)),
+    return await this.#runtime.call(this.#what, bounded(options), (ctx) =>
+      this.#runtime.write(this.#what, ctx, () => this.#driver[method](amount, ctx)),
     );
   }
 }

@@ -3,11 +3,11 @@
  * reentrancy, cleanup and diagnostics. It knows no particular backend.
  *
  * Drivers throw `QuorateError`. A `retryable` one is retried with backoff; any other reaches the caller. Each request
- * needs its own time limit, because the `Wait` of an acquisition may have none. Reads and the methods of a claim must
+ * needs its own time limit, because the `OperationContext` of an acquisition may have none. Reads and the methods of a claim must
  * be idempotent, and are also retried after `OUTCOME_UNKNOWN`.
  */
 import type { QuorateError } from "../../errors.ts";
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import type { Capabilities, ElectedLeader } from "../coordination/interfaces.ts";
 import type { RateLimiterOptions } from "../coordination/rate-limiter.ts";
 import type { Lease, LeaseTerms } from "./lease.ts";
@@ -39,17 +39,17 @@ export interface Claim {
    * Waits for the resource, or returns null if it is taken and the request is not blocking. Called again after a
    * retryable error, so it must recognize the effect of a request whose response was lost.
    */
-  acquire(wait: Wait): Promise<Grant | null>;
+  acquire(ctx: OperationContext): Promise<Grant | null>;
   /**
    * Removes whatever the claim may have stored, and never another claim's data. Called after the last `acquire` has
    * settled, whatever its outcome, and again after a retryable error.
    */
-  release(wait: Wait): Promise<void>;
+  release(ctx: OperationContext): Promise<void>;
 }
 
 export interface LeaderClaim extends Claim {
   /** Returns false if the claim no longer leads. Calls do not overlap each other, but may overlap renewal and release. */
-  proclaim(value: string, wait: Wait): Promise<boolean>;
+  proclaim(value: string, ctx: OperationContext): Promise<boolean>;
 }
 
 export interface LockDriver<C extends Claim = Claim> {
@@ -63,23 +63,23 @@ export interface LockDriver<C extends Claim = Claim> {
 }
 
 export interface ElectionDriver extends LockDriver<LeaderClaim> {
-  leader(wait: Wait): Promise<ElectedLeader | null>;
+  leader(ctx: OperationContext): Promise<ElectedLeader | null>;
   /** Yields the current leader, then again whenever it may have changed. Restarted if it ends or fails retryably. */
-  watch(wait: Wait): AsyncIterable<ElectedLeader | null>;
+  watch(ctx: OperationContext): AsyncIterable<ElectedLeader | null>;
 }
 
 /** A retryable error of a write must mean that it had no effect. If the driver cannot tell, it throws `OUTCOME_UNKNOWN`. */
 export interface CounterDriver {
-  get(wait: Wait): Promise<bigint>;
+  get(ctx: OperationContext): Promise<bigint>;
   /** Returns the new value. */
-  add(delta: bigint, wait: Wait): Promise<bigint>;
+  add(delta: bigint, ctx: OperationContext): Promise<bigint>;
   /** Returns the previous value. */
-  set(value: bigint, wait: Wait): Promise<bigint>;
+  set(value: bigint, ctx: OperationContext): Promise<bigint>;
 }
 
 export interface RateLimiterDriver {
   /** Takes a slot and returns null, or returns the ms until the full window ends. Retried like a counter's writes. */
-  take(wait: Wait): Promise<number | null>;
+  take(ctx: OperationContext): Promise<number | null>;
 }
 
 /** A connected backend. The factories get valid names, do no I/O, and may throw `INVALID_ARGUMENT`. */
@@ -91,6 +91,6 @@ export interface Backend {
   semaphore?(name: string, permits: number): LockDriver;
   counter?(name: string): CounterDriver;
   rateLimiter?(name: string, options: RateLimiterOptions): RateLimiterDriver;
-  /** Called once, after the claims were released. Must close every handle, at the latest when `wait` ends. */
-  close(wait: Wait): Promise<void>;
+  /** Called once, after the claims were released. Must close every handle, at the latest when `ctx` ends. */
+  close(ctx: OperationContext): Promise<void>;
 }

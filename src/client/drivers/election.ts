@@ -3,7 +3,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { stoppable } from "../connection/stoppable.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { whileHeld } from "../coordination/hold.ts";
 import type { DistributedElection, ElectedLeader, HeldLeadership } from "../coordination/interfaces.ts";
 import { keepLeading, type LeaderWork } from "../coordination/keep-leading.ts";
@@ -33,15 +33,15 @@ class BackendLeadership extends BackendHold implements HeldLeadership {
     options = checkOptions("leadership.proclaim", options, CALL);
     this.assertHeld();
     let inFlight = this.#proclaimed;
-    const call = this.#runtime.call(this.what, bounded(options), async (wait) => {
-      await wait.for(inFlight);
+    const call = this.#runtime.call(this.what, bounded(options), async (ctx) => {
+      await ctx.race(inFlight);
       const send = async (): Promise<boolean> => {
         if (!this.held) return false;
-        const request = this.#acquisition.claim.proclaim(value, wait);
+        const request = this.#acquisition.claim.proclaim(value, ctx);
         inFlight = request.catch(() => undefined);
         return await request;
       };
-      return await wait.write(this.what, () => this.#runtime.retry(this.what, wait, send, isTransient));
+      return await ctx.raceWrite(this.what, () => this.#runtime.retry(this.what, ctx, send, isTransient));
     });
     this.#proclaimed = call.catch(() => undefined).then(() => inFlight);
     if (await call) return;
@@ -72,9 +72,9 @@ export class BackendElection implements DistributedElection {
     is.text(value, "election.campaign", "value");
     options = checkOptions("election.campaign", options, ACQUIRE);
     const demand = { what: this.#what, value, permits: 1, blocking: options.timeoutMs !== 0 };
-    return await this.#runtime.call(this.#what, options, async (wait) => {
-      const granted = await contend(this.#runtime, this.#driver, demand, wait);
-      return new BackendLeadership(this.#runtime, orTimeout(granted, wait));
+    return await this.#runtime.call(this.#what, options, async (ctx) => {
+      const granted = await contend(this.#runtime, this.#driver, demand, ctx);
+      return new BackendLeadership(this.#runtime, orTimeout(granted, ctx));
     });
   }
 
@@ -90,7 +90,7 @@ export class BackendElection implements DistributedElection {
 
   async leader(options?: CallOptions): Promise<ElectedLeader | null> {
     options = checkOptions("election.leader", options, CALL);
-    return await this.#runtime.read(this.#what, options, (wait) => this.#driver.leader(wait));
+    return await this.#runtime.read(this.#what, options, (ctx) => this.#driver.leader(ctx));
   }
 
   observe(options?: Pick<CallOptions, "signal">): AsyncGenerator<ElectedLeader | null, void, undefined> {
@@ -102,41 +102,41 @@ export class BackendElection implements DistributedElection {
   async *#changes(signal: AbortSignal): AsyncGenerator<ElectedLeader | null, void, undefined> {
     const runtime = this.#runtime;
     if (runtime.open.reason !== null) throw runtime.open.reason;
-    using wait = new Wait(runtime.clock, { signal, what: this.#what }, runtime.open);
-    const states = this.#watch(wait);
+    using ctx = new OperationContext(runtime.clock, { signal, what: this.#what }, runtime.open);
+    const states = this.#watch(ctx);
     let last: ElectedLeader | null | undefined;
     try {
-      while (!wait.over) {
-        const { value: leader } = await runtime.awaited(wait.for(states.next()));
+      while (!ctx.isDone) {
+        const { value: leader } = await runtime.awaited(ctx.race(states.next()));
         if (last !== undefined && leader?.fence === last?.fence && leader?.value === last?.value) continue;
         last = leader;
         yield leader;
       }
     } catch (error) {
-      if (!wait.over) throw error;
+      if (!ctx.isDone) throw error;
     } finally {
       // Not awaited: the driver may be in the middle of a request.
       states.return(null).catch(() => undefined);
     }
   }
 
-  /** The driver's watch, restarted until `wait` ends. */
-  async *#watch(wait: Wait): AsyncGenerator<ElectedLeader | null, null, undefined> {
+  /** The driver's watch, restarted until `ctx` ends. */
+  async *#watch(ctx: OperationContext): AsyncGenerator<ElectedLeader | null, null, undefined> {
     const backoff = new Backoff(this.#runtime.random);
     for (;;) {
       let failure: unknown;
       let states = 0;
       try {
-        for await (const leader of this.#driver.watch(wait)) {
+        for await (const leader of this.#driver.watch(ctx)) {
           // The first state comes from a read, and does not show that watching works.
           if (++states > 1) backoff.reset();
           yield leader;
         }
       } catch (error) {
-        if (wait.over || !isTransient(error)) throw error;
+        if (ctx.isDone || !isTransient(error)) throw error;
         failure = error;
       }
-      await this.#runtime.backOff(this.#what, wait, backoff, failure);
+      await this.#runtime.backOff(this.#what, ctx, backoff, failure);
     }
   }
 }

@@ -1,6 +1,6 @@
 import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
-import { type Ending, Wait } from "../context/operation-context.ts";
+import { type EndSignal, OperationContext } from "../context/operation-context.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import { Renewal, type Validity } from "../session/renewal.ts";
 import { leaseClosed, leaseLost } from "./errors.ts";
@@ -12,11 +12,11 @@ export interface LeaseTerms {
   /** How long before the end of the TTL another client may take over. Added to the usual safety margin. */
   readonly marginMs?: number;
   /** Restarts the TTL with a new request. Returns false if the lease is gone. Any rejection is retried. */
-  renew(wait: Wait): Promise<boolean>;
+  renew(ctx: OperationContext): Promise<boolean>;
 }
 
 /** A backend's lease or session. It renews itself, and expires locally before it can expire on the server. */
-export class Lease implements Ending {
+export class Lease implements EndSignal {
   readonly #clock: Clock;
   readonly #what: string;
   readonly #life = new Lifetime();
@@ -83,15 +83,19 @@ export class Lease implements Ending {
   }
 
   async #renew(terms: LeaseTerms, timeoutMs: number): Promise<Validity | null> {
-    using wait = new Wait(this.#clock, { timeoutMs: Math.ceil(timeoutMs), what: `renewal of ${this.#what}` }, this);
+    using ctx = new OperationContext(
+      this.#clock,
+      { timeoutMs: Math.ceil(timeoutMs), what: `renewal of ${this.#what}` },
+      this,
+    );
     const validity = { sentAt: this.#clock.now(), ttlMs: this.ttlMs };
-    // A response that outlasts `wait` still counts.
-    const response = terms.renew(wait).then((exists) => {
+    // A response that outlasts `ctx` still counts.
+    const response = terms.renew(ctx).then((exists) => {
       if (!exists) this.lose("it expired or was removed on the server");
       if (!this.check()) return null;
       this.#renewal.extend(validity);
       return validity;
     });
-    return await wait.for(response);
+    return await ctx.race(response);
   }
 }

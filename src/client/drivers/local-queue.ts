@@ -1,4 +1,4 @@
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 
 /** In-process FIFO mutexes by key. A key uses memory only while it is taken. */
 export class LocalQueue {
@@ -11,13 +11,13 @@ export class LocalQueue {
   }
 
   /** The caller must `leave` if and only if this resolves. */
-  async enter(key: string, wait: Wait): Promise<void> {
+  async enter(key: string, ctx: OperationContext): Promise<void> {
     if (this.tryEnter(key)) return;
     const waiters = this.#waiters.get(key);
     const { promise, resolve } = Promise.withResolvers<void>();
     waiters?.add(resolve);
     try {
-      await wait.for(promise);
+      await ctx.race(promise);
     } catch (error) {
       const wasAdmitted = waiters?.delete(resolve) === false;
       if (wasAdmitted) this.leave(key);

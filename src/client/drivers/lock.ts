@@ -2,7 +2,7 @@ import { assert } from "../../errors.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import { whileHeld } from "../coordination/hold.ts";
 import type { DistributedLockOptions, HeldLock } from "../coordination/interfaces.ts";
 import { Reentry } from "../coordination/reentry.ts";
@@ -55,7 +55,7 @@ export class BackendLock {
 
   async tryAcquire(given?: AcquireOptions): Promise<HeldLock | null> {
     const options = this.#checked("tryAcquire", given);
-    return await this.#runtime.call(this.#settings.what, bounded(options), (wait) => this.#try(options, wait));
+    return await this.#runtime.call(this.#settings.what, bounded(options), (ctx) => this.#try(options, ctx));
   }
 
   async run<T>(use: (lock: HeldLock) => Promise<T>, options?: AcquireOptions): Promise<T> {
@@ -68,34 +68,34 @@ export class BackendLock {
   }
 
   #acquire(options: AcquireOptions): Promise<HeldLock> {
-    const acquiring = this.#runtime.call(this.#settings.what, options, async (wait) => {
-      if (options.timeoutMs === 0) return orTimeout(await this.#try(options, wait), wait);
-      const get = async (): Promise<Granted> => orTimeout(await this.#contend(options, true, wait), wait);
+    const acquiring = this.#runtime.call(this.#settings.what, options, async (ctx) => {
+      if (options.timeoutMs === 0) return orTimeout(await this.#try(options, ctx), ctx);
+      const get = async (): Promise<Granted> => orTimeout(await this.#contend(options, true, ctx), ctx);
       if (this.#reentry === null) return new BackendHold(this.#runtime, await get());
-      const { place, drop } = await this.#reentry.enter(wait, get);
+      const { place, drop } = await this.#reentry.enter(ctx, get);
       return new BackendHold(this.#runtime, place, drop);
     });
     return timeLockWait(this.#timed, acquiring);
   }
 
-  async #try(options: AcquireOptions, wait: Wait): Promise<HeldLock | null> {
+  async #try(options: AcquireOptions, ctx: OperationContext): Promise<HeldLock | null> {
     if (this.#reentry === null) {
-      const granted = await this.#contend(options, false, wait);
+      const granted = await this.#contend(options, false, ctx);
       return granted === null ? null : new BackendHold(this.#runtime, granted);
     }
-    const entry = await this.#reentry.tryEnter(() => this.#contend(options, false, wait));
+    const entry = await this.#reentry.tryEnter(() => this.#contend(options, false, ctx));
     return entry === null ? null : new BackendHold(this.#runtime, entry.place, entry.drop);
   }
 
-  #contend({ permits = 1 }: AcquireOptions, blocking: boolean, wait: Wait): Promise<Granted | null> {
+  #contend({ permits = 1 }: AcquireOptions, blocking: boolean, ctx: OperationContext): Promise<Granted | null> {
     const { what, label = "" } = this.#settings;
-    return contend(this.#runtime, this.#driver, { what, value: label, permits, blocking }, wait);
+    return contend(this.#runtime, this.#driver, { what, value: label, permits, blocking }, ctx);
   }
 }
 
 /** @throws QuorateError `TIMEOUT` if a call with `timeoutMs: 0` found the resource taken */
-export function orTimeout<T>(result: T | null, wait: Wait): T {
-  if (result === null) wait.beforeBlocking();
+export function orTimeout<T>(result: T | null, ctx: OperationContext): T {
+  if (result === null) ctx.beforeBlocking();
   assert(result !== null, "a driver returned null for a blocking claim");
   return result;
 }

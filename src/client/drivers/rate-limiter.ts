@@ -1,6 +1,6 @@
 import { checkOptions } from "../../shared/arguments/check.ts";
 import type { CallOptions } from "../connection/store.ts";
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import type { DistributedRateLimiter } from "../coordination/interfaces.ts";
 import { described } from "../kv/names.ts";
 import type { RateLimiterDriver } from "./driver.ts";
@@ -25,22 +25,22 @@ export class BackendRateLimiter implements DistributedRateLimiter {
 
   async tryAcquire(options?: CallOptions): Promise<boolean> {
     options = checkOptions("rateLimiter.tryAcquire", options, CALL);
-    return (await this.#runtime.call(this.#what, bounded(options), (wait) => this.#take(wait))) === null;
+    return (await this.#runtime.call(this.#what, bounded(options), (ctx) => this.#take(ctx))) === null;
   }
 
   async acquire(options?: CallOptions): Promise<void> {
     options = checkOptions("rateLimiter.acquire", options, CALL);
-    await this.#runtime.call(this.#what, options, async (wait) => {
+    await this.#runtime.call(this.#what, options, async (ctx) => {
       for (;;) {
-        const remainingMs = await this.#take(wait);
+        const remainingMs = await this.#take(ctx);
         if (remainingMs === null) return;
-        wait.beforeBlocking();
-        await wait.sleep(Math.max(1, remainingMs));
+        ctx.beforeBlocking();
+        await ctx.sleep(Math.max(1, remainingMs));
       }
     });
   }
 
-  #take(wait: Wait): Promise<number | null> {
-    return this.#runtime.write(this.#what, wait, () => this.#driver.take(wait));
+  #take(ctx: OperationContext): Promise<number | null> {
+    return this.#runtime.write(this.#what, ctx, () => this.#driver.take(ctx));
   }
 }

@@ -2,7 +2,7 @@ import type { Clock, Random, Scheduled } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { hasCode, isRetryable, onceIfZero, Wait } from "../context/operation-context.ts";
+import { hasCode, isRetryable, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
 import { outcomeUnknown } from "../coordination/errors.ts";
 import { closedSharing } from "../session/errors.ts";
 import { Lifetime } from "../session/lifetime.ts";
@@ -30,7 +30,7 @@ export class Runtime {
   readonly connected: Lifetime = new Lifetime();
   readonly #releases = new Set<Promise<void>>();
   /** The error that each call is retrying. */
-  readonly #failures = new WeakMap<Wait, QuorateError>();
+  readonly #failures = new WeakMap<OperationContext, QuorateError>();
   readonly #idPrefix: string;
   #ids = 0;
   #pending = 0;
@@ -75,67 +75,67 @@ export class Runtime {
   }
 
   /** Runs a public call. `work` must reject when its wait ends. */
-  async call<T>(what: string, options: CallOptions, work: (wait: Wait) => Promise<T>): Promise<T> {
+  async call<T>(what: string, options: CallOptions, work: (ctx: OperationContext) => Promise<T>): Promise<T> {
     // Not `using`, which is slow in Node 24.
-    const wait = new Wait(this.clock, onceIfZero({ what, ...options }), this.open);
+    const ctx = new OperationContext(this.clock, tryOnceIfZeroTimeout({ what, ...options }), this.open);
     this.#enter();
     try {
-      wait.check();
-      return await work(wait);
+      ctx.throwIfDone();
+      return await work(ctx);
     } catch (error) {
-      const cause = this.#failures.get(wait);
+      const cause = this.#failures.get(ctx);
       if (cause === undefined || !(error instanceof QuorateError) || error.code !== "TIMEOUT") throw error;
       const message = `${error.message} (last failure: ${cause.message})`;
       throw new QuorateError(error.code, error.status, message, { cause, retryable: true });
     } finally {
       this.#exit();
-      wait[Symbol.dispose]();
+      ctx[Symbol.dispose]();
     }
   }
 
-  /** Repeats `attempt` while its error is `transient`, until `wait` ends. Does not keep the process alive. */
+  /** Repeats `attempt` while its error is `transient`, until `ctx` ends. Does not keep the process alive. */
   async retry<T>(
     what: string,
-    wait: Wait,
+    ctx: OperationContext,
     attempt: () => Promise<T>,
     transient: (error: unknown) => boolean = isRetryable,
   ): Promise<T> {
     let backoff: Backoff | undefined;
     for (;;) {
-      wait.check();
+      ctx.throwIfDone();
       try {
-        return await wait.for(attempt());
+        return await ctx.race(attempt());
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         if (!transient(error)) throw error;
         backoff ??= new Backoff(this.random);
-        await this.backOff(what, wait, backoff, error);
+        await this.backOff(what, ctx, backoff, error);
       }
     }
   }
 
   /** Reports a failed attempt and pauses before the next. */
-  async backOff(what: string, wait: Wait, backoff: Backoff, error: unknown): Promise<void> {
+  async backOff(what: string, ctx: OperationContext, backoff: Backoff, error: unknown): Promise<void> {
     if (error instanceof QuorateError) {
-      this.#failures.set(wait, error);
+      this.#failures.set(ctx, error);
       if (retryChannel.hasSubscribers)
         retryChannel.publish({ backend: this.backend.capabilities.backend, what, error });
     }
-    await wait.sleep(backoff.next(), { background: true });
+    await ctx.sleep(backoff.next(), { background: true });
   }
 
-  read<T>(what: string, options: CallOptions, send: (wait: Wait) => Promise<T>): Promise<T> {
-    return this.call(what, bounded(options), (wait) => this.retry(what, wait, () => send(wait), isTransient));
+  read<T>(what: string, options: CallOptions, send: (ctx: OperationContext) => Promise<T>): Promise<T> {
+    return this.call(what, bounded(options), (ctx) => this.retry(what, ctx, () => send(ctx), isTransient));
   }
 
-  /** Retries a write that had no effect. If `wait` ends while one is in flight, the outcome is unknown. */
-  async write<T>(what: string, wait: Wait, send: () => Promise<T>): Promise<T> {
+  /** Retries a write that had no effect. If `ctx` ends while one is in flight, the outcome is unknown. */
+  async write<T>(what: string, ctx: OperationContext, send: () => Promise<T>): Promise<T> {
     let interrupted = false;
     try {
-      return await this.retry(what, wait, async () => {
+      return await this.retry(what, ctx, async () => {
         interrupted = true;
         return await send().catch((error: unknown) => {
-          interrupted = wait.over || hasCode(error, "OUTCOME_UNKNOWN");
+          interrupted = ctx.isDone || hasCode(error, "OUTCOME_UNKNOWN");
           throw error;
         });
       });
@@ -161,11 +161,11 @@ export class Runtime {
   }
 
   async #disconnect(options: CallOptions): Promise<void> {
-    using wait = new Wait(this.clock, { timeoutMs: REVOKE_TIMEOUT_MS, ...options, what: "close" });
-    do await wait.for(Promise.allSettled(this.#releases)).catch(() => undefined);
-    while (this.#releases.size > 0 && !wait.over);
+    using ctx = new OperationContext(this.clock, { timeoutMs: REVOKE_TIMEOUT_MS, ...options, what: "close" });
+    do await ctx.race(Promise.allSettled(this.#releases)).catch(() => undefined);
+    while (this.#releases.size > 0 && !ctx.isDone);
     this.connected.end(closedSharing());
-    await this.backend.close(wait).catch(() => undefined);
+    await this.backend.close(ctx).catch(() => undefined);
   }
 }
 

@@ -7,7 +7,7 @@ import { Backoff } from "../connection/backoff.ts";
 import { storeErrors } from "../connection/errors.ts";
 import { isResponseLost } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
-import { isRetryable, type Wait } from "../context/operation-context.ts";
+import { isRetryable, type OperationContext } from "../context/operation-context.ts";
 import { comparison, getOp, isAbsent, isCreatedAt, prefixEnd, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import { fenced } from "../session/errors.ts";
 import type { Session } from "../session/session.ts";
@@ -63,23 +63,23 @@ export class Catalog {
     return this.layout.decode(textOf(key.slice(this.layout.files.length)), value, modRevision);
   }
 
-  async file(path: string, wait: Wait): Promise<FileVersion | null> {
-    const { kvs } = await wait.for(this.store.range(rangeRequest(this.layout.file(path)), wait.call()));
+  async file(path: string, ctx: OperationContext): Promise<FileVersion | null> {
+    const { kvs } = await ctx.race(this.store.range(rangeRequest(this.layout.file(path)), ctx.callOptions()));
     return kvs[0] === undefined ? null : this.decode(kvs[0]);
   }
 
   /** Reads the state keys of up to `BATCH_KEYS` contents. */
-  async states(objects: readonly string[], wait: Wait): Promise<(KeyValue | undefined)[]> {
+  async states(objects: readonly string[], ctx: OperationContext): Promise<(KeyValue | undefined)[]> {
     const success = objects.map((object) => getOp(this.layout.state(object)));
-    const { responses } = await wait.for(this.store.txn({ compare: [], success, failure: [] }, wait.call()));
+    const { responses } = await ctx.race(this.store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
     return objects.map((_, at) => rangeAt(responses, at).kvs[0]);
   }
 
   /** Reads each page at the latest revision, so that a scan of any duration survives compaction. */
-  async *pages(prefix: ByteString, wait: Wait): AsyncGenerator<readonly KeyValue[]> {
+  async *pages(prefix: ByteString, ctx: OperationContext): AsyncGenerator<readonly KeyValue[]> {
     for (let key = prefix; ; ) {
       const request = rangeRequest(key, { rangeEnd: prefixEnd(prefix), limit: BATCH_KEYS });
-      const { kvs, more } = await wait.for(this.store.range(request, wait.call()));
+      const { kvs, more } = await ctx.race(this.store.range(request, ctx.callOptions()));
       if (kvs.length > 0) yield kvs;
       const last = kvs.at(-1);
       if (!more || last === undefined) return;
@@ -88,14 +88,14 @@ export class Catalog {
   }
 
   /** Reads files and checks the caller's conditions. `ifRevision` applies to the first path. */
-  async snapshot(paths: readonly string[], options: FileWriteOptions, wait: Wait): Promise<Snapshot> {
+  async snapshot(paths: readonly string[], options: FileWriteOptions, ctx: OperationContext): Promise<Snapshot> {
     assertLocksHeld(options);
     const locks = locksOf(options.lock);
     const compare = locks.flatMap(isHeld);
     const keys = paths.map((path) => this.layout.file(path));
     const success = [...keys, this.layout.id].map((key) => getOp(key));
-    const reply = await wait.for(this.store.txn({ compare, success, failure: [] }, wait.call()));
-    if (!reply.succeeded) throw await this.#lockError(locks, wait);
+    const reply = await ctx.race(this.store.txn({ compare, success, failure: [] }, ctx.callOptions()));
+    if (!reply.succeeded) throw await this.#lockError(locks, ctx);
     const found = keys.map((_, at) => rangeAt(reply.responses, at).kvs[0]);
     const revision = found[0]?.modRevision ?? 0;
     if (options.ifRevision !== undefined && options.ifRevision !== revision) {
@@ -110,9 +110,9 @@ export class Catalog {
     };
   }
 
-  async createId(wait: Wait): Promise<void> {
+  async createId(ctx: OperationContext): Promise<void> {
     const { id } = this.layout;
-    await this.writeIdempotent([isAbsent(id)], [putOp(id, randomId(this.store.random))], wait);
+    await this.writeIdempotent([isAbsent(id)], [putOp(id, randomId(this.store.random))], ctx);
   }
 
   /** Points a path at contents, replacing `previous`. */
@@ -135,7 +135,7 @@ export class Catalog {
     session: Session,
     compare: readonly Compare[],
     success: readonly RequestOp[],
-    wait: Wait,
+    ctx: OperationContext,
   ): Promise<number | null> {
     const { random } = this.store;
     const what = `a change to ${this.layout.what}`;
@@ -144,8 +144,8 @@ export class Catalog {
       value: randomId(random),
     };
     session.assertHeld();
-    const settled = await wait.write(what, () =>
-      session.writes.attempt({ compare, success, failure: [] }, mark, wait).catch((error: unknown) => {
+    const settled = await ctx.raceWrite(what, () =>
+      session.writes.attempt({ compare, success, failure: [] }, mark, ctx).catch((error: unknown) => {
         throw session.check() ? error : storeErrors.outcomeUnknown(what, error as Error);
       }),
     );
@@ -154,25 +154,29 @@ export class Catalog {
   }
 
   /** Runs a transaction that is safe to repeat. */
-  async writeIdempotent(compare: readonly Compare[], success: readonly RequestOp[], wait: Wait): Promise<void> {
+  async writeIdempotent(
+    compare: readonly Compare[],
+    success: readonly RequestOp[],
+    ctx: OperationContext,
+  ): Promise<void> {
     const backoff = new Backoff(this.store.random);
     for (let attempt = 1; ; attempt++) {
       try {
-        await wait.for(this.store.txn({ compare, success, failure: [] }, wait.call()));
+        await ctx.race(this.store.txn({ compare, success, failure: [] }, ctx.callOptions()));
         return;
       } catch (error) {
         if (attempt === MAX_ATTEMPTS || !(isRetryable(error) || isResponseLost(error))) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   }
 
   /** Cluster IDs are not unique, so a foreign lock is recognized by being held on its own store and not on this one. */
-  async #lockError(locks: readonly FileLock[], wait: Wait): Promise<Error> {
+  async #lockError(locks: readonly FileLock[], ctx: OperationContext): Promise<Error> {
     const what = locks.map((lock) => lock.what).join(" and ");
     const home = locks[0]?.session.store ?? this.store;
     const request = { compare: locks.flatMap(isHeld), success: [], failure: [] };
-    if (home === this.store || !(await wait.for(home.txn(request, wait.call()))).succeeded) return fenced(what);
+    if (home === this.store || !(await ctx.race(home.txn(request, ctx.callOptions()))).succeeded) return fenced(what);
     return invalidArgument(`${what} is held on another cluster: acquire it on the cluster of ${this.layout.what}`);
   }
 }

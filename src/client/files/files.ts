@@ -7,7 +7,7 @@ import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { changes } from "../kv/changes.ts";
 import { plain } from "../kv/codec.ts";
 import type { Entry } from "../kv/entry.ts";
@@ -81,10 +81,10 @@ export class Files {
     try {
       rules.path(path, "files.put", "path");
       options = rules.checkWrite("files.put", options, rules.PUT);
-      using wait = this.#wait(options);
+      using ctx = this.#context(options);
       const storages = await this.#storages();
-      const session = await this.#sessions.current(wait.call());
-      return infoOf(await runUpload({ catalog: this.#catalog, storages, session, path, source, options, wait }));
+      const session = await this.#sessions.current(ctx.callOptions());
+      return infoOf(await runUpload({ catalog: this.#catalog, storages, session, path, source, options, ctx }));
     } catch (error) {
       source.cancel?.();
       throw error;
@@ -94,18 +94,18 @@ export class Files {
   /** Returns the current version of a file, or null if there is none. Its methods read the contents. */
   async get(path: string, options?: CallOptions): Promise<StoredFile | null> {
     rules.path(path, "files.get", "path");
-    using wait = this.#wait(checkOptions("files.get", options, is.CALL));
+    using ctx = this.#context(checkOptions("files.get", options, is.CALL));
     const { layout, store } = this.#catalog;
     const storages = await this.#storages();
-    const file = await this.#catalog.file(path, wait);
+    const file = await this.#catalog.file(path, ctx);
     return file && storedFile(new Reader(file, layout.describe(path), storages), store.clock);
   }
 
   /** Returns the metadata of a file, or null if there is none. */
   async stat(path: string, options?: CallOptions): Promise<FileInfo | null> {
     rules.path(path, "files.stat", "path");
-    using wait = this.#wait(checkOptions("files.stat", options, is.CALL));
-    const file = await this.#catalog.file(path, wait);
+    using ctx = this.#context(checkOptions("files.stat", options, is.CALL));
+    const file = await this.#catalog.file(path, ctx);
     return file && infoOf(file);
   }
 
@@ -131,14 +131,14 @@ export class Files {
   async delete(path: string, options?: FileWriteOptions): Promise<boolean> {
     rules.path(path, "files.delete", "path");
     options = rules.checkWrite("files.delete", options, rules.WRITE);
-    using wait = this.#wait(options);
+    using ctx = this.#context(options);
     const catalog = this.#catalog;
-    const session = await this.#sessions.current(wait.call());
-    for (const backoff = new Backoff(catalog.store.random); ; await wait.sleep(backoff.next())) {
-      const { files, unchanged } = await catalog.snapshot([path], options, wait);
+    const session = await this.#sessions.current(ctx.callOptions());
+    for (const backoff = new Backoff(catalog.store.random); ; await ctx.sleep(backoff.next())) {
+      const { files, unchanged } = await catalog.snapshot([path], options, ctx);
       if (!files[0]) return false;
       const operations = [deleteOp(catalog.layout.file(path)), ...catalog.unreference(files[0])];
-      if ((await catalog.commit(session, unchanged, operations, wait)) !== null) return true;
+      if ((await catalog.commit(session, unchanged, operations, ctx)) !== null) return true;
     }
   }
 
@@ -150,18 +150,18 @@ export class Files {
     rules.path(from, "files.rename", "from");
     rules.path(to, "files.rename", "to");
     options = rules.checkWrite("files.rename", options, rules.RENAME);
-    using wait = this.#wait(options);
+    using ctx = this.#context(options);
     const catalog = this.#catalog;
     const { layout, store } = catalog;
-    const session = await this.#sessions.current(wait.call());
-    for (const backoff = new Backoff(store.random); ; await wait.sleep(backoff.next())) {
-      const { files, unchanged } = await catalog.snapshot([from, to], options, wait);
+    const session = await this.#sessions.current(ctx.callOptions());
+    for (const backoff = new Backoff(store.random); ; await ctx.sleep(backoff.next())) {
+      const { files, unchanged } = await catalog.snapshot([from, to], options, ctx);
       const [source, target] = files;
       if (!source) throw notFound(layout.describe(from));
       if (from === to) return infoOf(source);
       if (target && options.overwrite !== true) throw alreadyExists(layout.describe(to));
       const move = [deleteOp(layout.file(from)), ...catalog.publish(to, source, target)];
-      const revision = await catalog.commit(session, unchanged, move, wait);
+      const revision = await catalog.commit(session, unchanged, move, ctx);
       if (revision !== null) return infoOf({ ...source, path: to, revision });
     }
   }
@@ -180,19 +180,19 @@ export class Files {
   /** Reads every copy of every file and reports the bad ones. With `repair`, also rewrites them. */
   async verify(options?: FileVerifyOptions): Promise<FileVerifyReport> {
     options = checkOptions("files.verify", options, rules.VERIFY);
-    using wait = this.#wait(options);
-    return await verify(this.#catalog, await this.#storages(), options, wait);
+    using ctx = this.#context(options);
+    return await verify(this.#catalog, await this.#storages(), options, ctx);
   }
 
   /** Deletes contents that have been unreferenced for the grace period. It is safe to run at any time. */
   async gc(options?: FileGcOptions): Promise<FileGcReport> {
     options = checkOptions("files.gc", options, rules.GC);
-    using wait = this.#wait(options);
-    return await new Collector(this.#catalog, options, wait).run(await this.#storages());
+    using ctx = this.#context(options);
+    return await new Collector(this.#catalog, options, ctx).run(await this.#storages());
   }
 
-  #wait(options: CallOptions): Wait {
-    return new Wait(this.#catalog.store.clock, { ...options, what: this.#catalog.layout.what });
+  #context(options: CallOptions): OperationContext {
+    return new OperationContext(this.#catalog.store.clock, { ...options, what: this.#catalog.layout.what });
   }
 
   #infoIn({ key, value, revision }: Entry): FileInfo {

@@ -5,7 +5,7 @@
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { Compare, KeyValue, RequestOp } from "../../shared/wire/kv.ts";
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import { comparison, deleteOp, isAbsent, putOp } from "../kv/requests.ts";
 import { BATCH_KEYS, type Catalog } from "./catalog.ts";
 import { isFolder, LIVE, objectOf, unreferencedAt, unreferencedSince } from "./layout.ts";
@@ -25,28 +25,28 @@ interface Candidate extends StoredObject {
 export class Collector {
   readonly #catalog: Catalog;
   readonly #options: FileGcOptions;
-  readonly #wait: Wait;
+  readonly #ctx: OperationContext;
   readonly #startedAt: number;
   readonly #report = { deleted: 0, bytes: 0, kept: 0 };
   readonly #revived = new Set<string>();
   #ownFolder: string | null = null;
   #startRevision = 0;
 
-  constructor(catalog: Catalog, options: FileGcOptions, wait: Wait) {
+  constructor(catalog: Catalog, options: FileGcOptions, ctx: OperationContext) {
     this.#catalog = catalog;
     this.#options = options;
-    this.#wait = wait;
+    this.#ctx = ctx;
     this.#startedAt = catalog.store.clock.wallClock();
   }
 
   async run(storages: readonly FileStorage[]): Promise<FileGcReport> {
     const { layout } = this.#catalog;
-    const start = await this.#catalog.snapshot([], {}, this.#wait);
+    const start = await this.#catalog.snapshot([], {}, this.#ctx);
     this.#ownFolder = start.folder;
     this.#startRevision = start.revision;
     if (this.#ownFolder === null) return this.#report;
     await this.#reviveReferenced();
-    for await (const page of this.#catalog.pages(layout.folders, this.#wait)) {
+    for await (const page of this.#catalog.pages(layout.folders, this.#ctx)) {
       for (const folder of page.map(({ key }) => key.slice(layout.folders.length)).filter(isFolder)) {
         const mayDelete = folder === this.#ownFolder || this.#options.inherited === true;
         for (const storage of storages) {
@@ -55,7 +55,7 @@ export class Collector {
       }
     }
     // If a copy remains somewhere, a later run finds it without a state and starts a new grace period.
-    for await (const page of this.#catalog.pages(layout.states, this.#wait)) {
+    for await (const page of this.#catalog.pages(layout.states, this.#ctx)) {
       const due = page.filter((state) => this.#isDue(state));
       await this.#write(
         due.map(({ key, value }) => comparison(key, { value })),
@@ -68,11 +68,11 @@ export class Collector {
   /** Merging a backup into a cluster can bring back a file without the live state of its contents. */
   async #reviveReferenced(): Promise<void> {
     const { layout } = this.#catalog;
-    for await (const page of this.#catalog.pages(layout.files, this.#wait)) {
+    for await (const page of this.#catalog.pages(layout.files, this.#ctx)) {
       const files = page.map((kv) => this.#catalog.decode(kv));
       const states = await this.#catalog.states(
         files.map(({ object }) => object),
-        this.#wait,
+        this.#ctx,
       );
       for (const { path, revision, object } of files.filter((_, at) => states[at]?.value !== LIVE)) {
         this.#revived.add(object);
@@ -86,11 +86,7 @@ export class Collector {
 
   async *#candidates(storage: FileStorage, folder: string): AsyncGenerator<readonly Candidate[]> {
     const batch: Candidate[] = [];
-    for await (const stored of iterate(
-      storage,
-      () => storage.list(folder, { signal: this.#wait.signal }),
-      this.#wait,
-    )) {
+    for await (const stored of iterate(storage, () => storage.list(folder, { signal: this.#ctx.signal }), this.#ctx)) {
       const object = objectOf(stored.name);
       if (object?.startsWith(`${folder}/`)) batch.push({ ...stored, object });
       if (batch.length === BATCH_KEYS) yield batch.splice(0);
@@ -102,7 +98,7 @@ export class Collector {
     const { layout, store } = this.#catalog;
     const states = await this.#catalog.states(
       batch.map(({ object }) => object),
-      this.#wait,
+      this.#ctx,
     );
     if ((await this.#currentFolder()) !== this.#ownFolder) {
       const message = `the metadata of ${layout.what} was replaced during gc: check the endpoints and run it again`;
@@ -132,7 +128,7 @@ export class Collector {
   }
 
   async #delete(storage: FileStorage, { name, object, size }: Candidate): Promise<void> {
-    if (this.#options.dryRun !== true) await deleteObject(storage, name, this.#wait);
+    if (this.#options.dryRun !== true) await deleteObject(storage, name, this.#ctx);
     if (name === object) this.#report.deleted++;
     this.#report.bytes += size;
   }
@@ -147,12 +143,12 @@ export class Collector {
   }
 
   async #currentFolder(): Promise<string | null> {
-    return (await this.#catalog.snapshot([], {}, this.#wait)).folder;
+    return (await this.#catalog.snapshot([], {}, this.#ctx)).folder;
   }
 
   /** If another collector changed one of the keys first, the next run catches up. */
   async #write(compare: readonly Compare[], operations: readonly RequestOp[]): Promise<void> {
     if (operations.length > 0 && this.#options.dryRun !== true)
-      await this.#catalog.writeIdempotent(compare, operations, this.#wait);
+      await this.#catalog.writeIdempotent(compare, operations, this.#ctx);
   }
 }

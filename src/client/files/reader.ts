@@ -2,7 +2,7 @@
 
 import { QuorateError } from "../../errors.ts";
 import { messageOf } from "../context/error-message.ts";
-import { hasCode, type Wait } from "../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../context/operation-context.ts";
 import {
   BLOCK_BYTES,
   ByteBuffer,
@@ -39,9 +39,9 @@ export class Reader {
   }
 
   /** Yields a byte range within the file. Succeeds if each of its blocks is intact in at least one storage. */
-  async *range(start: number, end: number, wait: Wait): AsyncGenerator<Uint8Array> {
+  async *range(start: number, end: number, ctx: OperationContext): AsyncGenerator<Uint8Array> {
     if (start >= end) return;
-    const digests = await this.digests(wait);
+    const digests = await this.digests(ctx);
     const limit = Math.min(blockCount(end) * BLOCK_BYTES, this.file.size);
     let offset = start - (start % BLOCK_BYTES);
     const failures = new Map<FileStorage, unknown>();
@@ -49,12 +49,12 @@ export class Reader {
       for (const storage of this.#storages) {
         const from = offset;
         try {
-          for await (const block of this.#blocks(storage, digests, { start: from, end: limit }, wait)) {
+          for await (const block of this.#blocks(storage, digests, { start: from, end: limit }, ctx)) {
             yield block.subarray(Math.max(0, start - offset), end - offset);
             offset += BLOCK_BYTES;
           }
         } catch (error) {
-          wait.check();
+          ctx.throwIfDone();
           // After progress every storage is eligible again, so a broken connection resumes.
           if (offset > from) failures.clear();
           else failures.set(storage, error);
@@ -66,32 +66,32 @@ export class Reader {
   }
 
   /** Returns the block digests, from the first storage that has them intact. */
-  async digests(wait: Wait): Promise<Uint8Array> {
+  async digests(ctx: OperationContext): Promise<Uint8Array> {
     const failures = new Map<FileStorage, unknown>();
     for (const storage of this.#storages) {
       try {
-        this.#digests ??= await this.storedDigests(storage, wait);
+        this.#digests ??= await this.storedDigests(storage, ctx);
         return this.#digests;
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         failures.set(storage, error);
       }
     }
     // The contents may be intact although every list of digests is lost.
     for (const [storage, error] of failures) {
       if (problemKind(error) === "unreadable") continue;
-      this.#digests ??= await this.#computeDigests(storage, wait).catch(() => null);
-      wait.check();
+      this.#digests ??= await this.#computeDigests(storage, ctx).catch(() => null);
+      ctx.throwIfDone();
       if (this.#digests !== null) return this.#digests;
     }
     throw this.#unreadable(failures);
   }
 
   /** Reads and verifies one storage's list of digests. */
-  async storedDigests(storage: FileStorage, wait: Wait): Promise<Uint8Array> {
+  async storedDigests(storage: FileStorage, ctx: OperationContext): Promise<Uint8Array> {
     const size = blockCount(this.file.size) * DIGEST_BYTES;
     const digests = new ByteBuffer(size);
-    for await (const chunk of read(storage, sumsOf(this.file.object), {}, wait)) {
+    for await (const chunk of read(storage, sumsOf(this.file.object), {}, ctx)) {
       digests.append(chunk);
       if (digests.length > size) break;
     }
@@ -99,13 +99,13 @@ export class Reader {
   }
 
   /** Verifies one storage's copy, including its length. */
-  async check(storage: FileStorage, wait: Wait): Promise<void> {
-    this.#digests = await this.#computeDigests(storage, wait);
+  async check(storage: FileStorage, ctx: OperationContext): Promise<void> {
+    this.#digests = await this.#computeDigests(storage, ctx);
   }
 
-  async #computeDigests(storage: FileStorage, wait: Wait): Promise<Uint8Array> {
+  async #computeDigests(storage: FileStorage, ctx: OperationContext): Promise<Uint8Array> {
     const digests = new ByteBuffer();
-    for await (const block of inBlocks(read(storage, this.file.object, {}, wait))) digests.append(await sha256(block));
+    for await (const block of inBlocks(read(storage, this.file.object, {}, ctx))) digests.append(await sha256(block));
     return await this.#verified(digests.bytes);
   }
 
@@ -118,14 +118,14 @@ export class Reader {
     storage: FileStorage,
     digests: Uint8Array,
     range: { start: number; end: number },
-    wait: Wait,
+    ctx: OperationContext,
   ): AsyncGenerator<Uint8Array> {
     let offset = range.start;
-    for await (const block of inBlocks(read(storage, this.file.object, range, wait))) {
+    for await (const block of inBlocks(read(storage, this.file.object, range, ctx))) {
       if (!(await matchesDigest(block, digests, offset / BLOCK_BYTES)))
         throw corrupt(`checksum mismatch in the block at byte ${offset}`);
       offset += block.length;
-      wait.check();
+      ctx.throwIfDone();
       yield block;
     }
     if (offset < range.end) throw corrupt(`no data at byte ${offset}`);
@@ -147,6 +147,11 @@ export class Reader {
   }
 }
 
-function read(storage: FileStorage, name: string, range: StorageRead, wait: Wait): AsyncIterable<Uint8Array> {
-  return iterate(storage, () => storage.read(name, { ...range, signal: wait.signal }), wait);
+function read(
+  storage: FileStorage,
+  name: string,
+  range: StorageRead,
+  ctx: OperationContext,
+): AsyncIterable<Uint8Array> {
+  return iterate(storage, () => storage.read(name, { ...range, signal: ctx.signal }), ctx);
 }

@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../environment.ts";
 import { badValue, checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { text } from "../kv/codec.ts";
 import { ByteBuffer } from "./blocks.ts";
 import { infoOf } from "./layout.ts";
@@ -40,9 +40,9 @@ export function storedFile(reader: Reader, clock: Clock): StoredFile {
     const { start, end, ...rest } = rangeOf(call, options);
     if (end - start > limit)
       throw invalidArgument(`${call}: ${end - start} bytes of ${what} exceed the limit of ${limit}: use stream()`);
-    using wait = new Wait(clock, { ...rest, what });
+    using ctx = new OperationContext(clock, { ...rest, what });
     const all = new ByteBuffer(end - start);
-    for await (const block of reader.range(start, end, wait)) all.append(block);
+    for await (const block of reader.range(start, end, ctx)) all.append(block);
     return all.bytes;
   }
 
@@ -50,9 +50,9 @@ export function storedFile(reader: Reader, clock: Clock): StoredFile {
     const { start, end, ...rest } = rangeOf("file.stream", options);
     const cancelled = new AbortController();
     const blocks = (async function* (): AsyncGenerator<Uint8Array> {
-      using caller = new Wait(clock, { ...rest, what });
-      using wait = new Wait(clock, { signal: cancelled.signal }, caller);
-      yield* reader.range(start, end, wait);
+      using callerCtx = new OperationContext(clock, { ...rest, what });
+      using ctx = new OperationContext(clock, { signal: cancelled.signal }, callerCtx);
+      yield* reader.range(start, end, ctx);
     })();
     return new ReadableStream<Uint8Array>(
       {

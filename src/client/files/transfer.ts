@@ -1,15 +1,19 @@
-/** Calls to storages. They end with the caller's `Wait`, even if a storage or a source ignores its signal. */
+/** Calls to storages. They end with the caller's `OperationContext`, even if a storage or a source ignores its signal. */
 
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import { storageError } from "./errors.ts";
 import type { FileStorage, StorageWrite } from "./storage.ts";
 
-export async function* iterate<T>(storage: FileStorage, open: () => AsyncIterable<T>, wait: Wait): AsyncGenerator<T> {
+export async function* iterate<T>(
+  storage: FileStorage,
+  open: () => AsyncIterable<T>,
+  ctx: OperationContext,
+): AsyncGenerator<T> {
   let iterator: AsyncIterator<T> | undefined;
   try {
     iterator = open()[Symbol.asyncIterator]();
     for (;;) {
-      const next = await wait.for(iterator.next());
+      const next = await ctx.race(iterator.next());
       if (next.done === true) return;
       yield next.value;
     }
@@ -20,10 +24,10 @@ export async function* iterate<T>(storage: FileStorage, open: () => AsyncIterabl
   }
 }
 
-export async function deleteObject(storage: FileStorage, name: string, wait: Wait): Promise<void> {
+export async function deleteObject(storage: FileStorage, name: string, ctx: OperationContext): Promise<void> {
   try {
-    wait.check();
-    await wait.for(storage.delete(name, { signal: wait.signal }));
+    ctx.throwIfDone();
+    await ctx.race(storage.delete(name, { signal: ctx.signal }));
   } catch (error) {
     throw storageError(storage, error);
   }
@@ -35,7 +39,7 @@ export async function writeAll(
   name: string,
   blocks: AsyncGenerator<Uint8Array>,
   options: Omit<StorageWrite, "signal">,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<void> {
   const controller = new AbortController();
   const { signal } = controller;
@@ -71,7 +75,7 @@ export async function writeAll(
       fail(storageError(storage, error));
     }
   });
-  await wait.for(Promise.all(writes)).catch(fail);
+  await ctx.race(Promise.all(writes)).catch(fail);
   blocks.return(undefined).catch(() => undefined);
   signal.throwIfAborted();
 }

@@ -8,7 +8,7 @@
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { Compare } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { comparison, putOp } from "../kv/requests.ts";
 import type { Session } from "../session/session.ts";
 import { ByteBuffer, blockCount, checksumOf, hexOf, inBlocks, MAX_FILE_BYTES, sha256 } from "./blocks.ts";
@@ -31,24 +31,24 @@ export interface Upload {
   readonly path: string;
   readonly source: Source;
   readonly options: FilePutOptions;
-  readonly wait: Wait;
+  readonly ctx: OperationContext;
 }
 
 export async function runUpload(upload: Upload): Promise<FileVersion> {
-  const { catalog, session, path, options, wait } = upload;
+  const { catalog, session, path, options, ctx } = upload;
   const { layout, store } = catalog;
-  let snapshot = await catalog.snapshot([path], options, wait);
+  let snapshot = await catalog.snapshot([path], options, ctx);
   while (snapshot.folder === null) {
-    await catalog.createId(wait);
-    snapshot = await catalog.snapshot([path], options, wait);
+    await catalog.createId(ctx);
+    snapshot = await catalog.snapshot([path], options, ctx);
   }
   const object = `${snapshot.folder}/${randomId(store.random)}`;
   const register = { compare: [], success: [putOp(layout.folders + snapshot.folder, "")], failure: [] };
-  await session.writes.take(register, { key: layout.state(object), value: UPLOADING }, wait);
+  await session.writes.take(register, { key: layout.state(object), value: UPLOADING }, ctx);
   try {
     return await commit(upload, await writeContents(upload, object), snapshot);
   } catch (error) {
-    await wait.for(abandon(upload, object)).catch(() => undefined);
+    await ctx.race(abandon(upload, object)).catch(() => undefined);
     throw error;
   }
 }
@@ -64,7 +64,7 @@ async function writeContents(upload: Upload, object: string): Promise<FileRecord
   const digests = new ByteBuffer();
   const reuse = storages.every((storage) => borrowingStorages.has(storage));
   const failed = new AbortController();
-  using wait = new Wait(clock, { signal: failed.signal }, upload.wait, upload.session);
+  using ctx = new OperationContext(clock, { signal: failed.signal }, upload.ctx, upload.session);
   let size = 0;
   let writingSums: Promise<void> | undefined;
 
@@ -86,14 +86,14 @@ async function writeContents(upload: Upload, object: string): Promise<FileRecord
     if (total !== undefined && size < total) throw wrongSize(String(size));
     if (size === 0) options.onProgress?.(0, total);
     if (blockCount(size) <= MAX_INLINE_DIGESTS) return;
-    wait.check();
+    ctx.throwIfDone();
     // Runs while the storages make the contents durable.
-    writingSums = writeAll(storages, sumsOf(object), inBlocks([digests.bytes]), { size: digests.length }, wait);
+    writingSums = writeAll(storages, sumsOf(object), inBlocks([digests.bytes]), { size: digests.length }, ctx);
     writingSums.catch(() => undefined);
   }
 
   try {
-    await writeAll(storages, object, blocks(), total === undefined ? {} : { size: total }, wait);
+    await writeAll(storages, object, blocks(), total === undefined ? {} : { size: total }, ctx);
     await writingSums;
   } catch (error) {
     failed.abort();
@@ -104,30 +104,30 @@ async function writeContents(upload: Upload, object: string): Promise<FileRecord
 }
 
 async function commit(upload: Upload, record: FileRecord, first: Snapshot): Promise<FileVersion> {
-  const { catalog, session, path, options, wait } = upload;
+  const { catalog, session, path, options, ctx } = upload;
   const { layout, store } = catalog;
   const backoff = new Backoff(store.random);
   assertLocksHeld(options);
-  for (let snapshot = first; ; snapshot = await catalog.snapshot([path], options, wait)) {
+  for (let snapshot = first; ; snapshot = await catalog.snapshot([path], options, ctx)) {
     const compare = [...snapshot.unchanged, isUploading(catalog, record.object)];
-    const revision = await catalog.commit(session, compare, catalog.publish(path, record, snapshot.files[0]), wait);
+    const revision = await catalog.commit(session, compare, catalog.publish(path, record, snapshot.files[0]), ctx);
     if (revision !== null) return { ...record, path, revision };
-    const [state] = await catalog.states([record.object], wait);
+    const [state] = await catalog.states([record.object], ctx);
     if (state?.value !== UPLOADING) throw uploadExpired(layout.describe(path));
-    if (snapshot !== first) await wait.sleep(backoff.next());
+    if (snapshot !== first) await ctx.sleep(backoff.next());
   }
 }
 
 /** Deletes the contents, but only after ruling out a commit, which may still be in flight. */
 async function abandon({ catalog, storages, session }: Upload, object: string): Promise<void> {
   const { layout, store } = catalog;
-  using wait = new Wait(store.clock, { timeoutMs: CLEANUP_MS });
+  using ctx = new OperationContext(store.clock, { timeoutMs: CLEANUP_MS });
   // Continues after the timeout: gc spares the contents for as long as the key exists.
-  await wait.for(session.writes.deleteIf(layout.state(object), isUploading(catalog, object)));
-  const [state] = await catalog.states([object], wait);
+  await ctx.race(session.writes.deleteIf(layout.state(object), isUploading(catalog, object)));
+  const [state] = await catalog.states([object], ctx);
   // The session also ends when the cluster is replaced, and then a missing key proves nothing.
   if (state !== undefined || !session.check()) return;
   await Promise.allSettled(
-    storages.flatMap((storage) => [object, sumsOf(object)].map((name) => deleteObject(storage, name, wait))),
+    storages.flatMap((storage) => [object, sumsOf(object)].map((name) => deleteObject(storage, name, ctx))),
   );
 }

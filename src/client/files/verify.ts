@@ -1,7 +1,7 @@
 /** Checks every copy of every file, and repairs bad copies. */
 
 import { messageOf } from "../context/error-message.ts";
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import { inBlocks } from "./blocks.ts";
 import type { Catalog } from "./catalog.ts";
 import { sumsOf } from "./layout.ts";
@@ -21,20 +21,20 @@ export async function verify(
   catalog: Catalog,
   storages: readonly FileStorage[],
   options: FileVerifyOptions,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<FileVerifyReport> {
   const { layout } = catalog;
   const report = { files: 0, bytes: 0, problems: [] as FileProblem[] };
-  for await (const page of catalog.pages(layout.file(options.prefix ?? ""), wait)) {
+  for await (const page of catalog.pages(layout.file(options.prefix ?? ""), ctx)) {
     for (const kv of page) {
       const file = catalog.decode(kv);
       const reader = new Reader(file, layout.describe(file.path), storages);
-      const bad = (await Promise.all(storages.map((storage) => inspect(reader, storage, wait)))).filter(
+      const bad = (await Promise.all(storages.map((storage) => inspect(reader, storage, ctx)))).filter(
         (copy) => copy !== null,
       );
       // The file may have been replaced and collected since the page was read.
-      if (bad.length > 0 && (await catalog.file(file.path, wait))?.object !== file.object) continue;
-      for (const copy of bad) report.problems.push(await resolve(reader, copy, options, wait));
+      if (bad.length > 0 && (await catalog.file(file.path, ctx))?.object !== file.object) continue;
+      for (const copy of bad) report.problems.push(await resolve(reader, copy, options, ctx));
       report.files++;
       report.bytes += file.size;
       options.onProgress?.(report.files, report.bytes);
@@ -43,20 +43,25 @@ export async function verify(
   return report;
 }
 
-async function inspect(reader: Reader, storage: FileStorage, wait: Wait): Promise<BadCopy | null> {
+async function inspect(reader: Reader, storage: FileStorage, ctx: OperationContext): Promise<BadCopy | null> {
   let inContents = true;
   try {
-    await reader.check(storage, wait);
+    await reader.check(storage, ctx);
     inContents = false;
-    if (reader.file.digests === undefined) await reader.storedDigests(storage, wait);
+    if (reader.file.digests === undefined) await reader.storedDigests(storage, ctx);
     return null;
   } catch (error) {
-    wait.check();
+    ctx.throwIfDone();
     return { storage, error, inContents };
   }
 }
 
-async function resolve(reader: Reader, copy: BadCopy, options: FileVerifyOptions, wait: Wait): Promise<FileProblem> {
+async function resolve(
+  reader: Reader,
+  copy: BadCopy,
+  options: FileVerifyOptions,
+  ctx: OperationContext,
+): Promise<FileProblem> {
   const message = (copy.inContents ? "" : "block digests: ") + messageOf(copy.error);
   const problem = {
     path: reader.file.path,
@@ -67,21 +72,21 @@ async function resolve(reader: Reader, copy: BadCopy, options: FileVerifyOptions
   };
   if (options.repair !== true) return problem;
   try {
-    await repair(reader, copy, wait);
+    await repair(reader, copy, ctx);
     return { ...problem, repaired: true };
   } catch (error) {
-    wait.check();
+    ctx.throwIfDone();
     return { ...problem, message: `${message}; repair failed: ${messageOf(error)}` };
   }
 }
 
-async function repair(reader: Reader, { storage, inContents }: BadCopy, wait: Wait): Promise<void> {
+async function repair(reader: Reader, { storage, inContents }: BadCopy, ctx: OperationContext): Promise<void> {
   const { object, size } = reader.file;
-  if (inContents) await writeAll([storage], object, reader.range(0, size, wait), { size, replace: true }, wait);
+  if (inContents) await writeAll([storage], object, reader.range(0, size, ctx), { size, replace: true }, ctx);
   if (reader.file.digests === undefined) {
-    const digests = await reader.digests(wait);
-    await writeAll([storage], sumsOf(object), inBlocks([digests]), { size: digests.length, replace: true }, wait);
+    const digests = await reader.digests(ctx);
+    await writeAll([storage], sumsOf(object), inBlocks([digests]), { size: digests.length, replace: true }, ctx);
   }
-  const stillBad = await inspect(reader, storage, wait);
+  const stillBad = await inspect(reader, storage, ctx);
   if (stillBad !== null) throw stillBad.error;
 }

@@ -17,7 +17,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { type ByteString, type KeyValue, SortOrder, SortTarget } from "../../shared/wire/kv.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { Entry, type Reading } from "./entry.ts";
 import { closedCache } from "./errors.ts";
 import { type Key, keyIn } from "./key-range.ts";
@@ -47,10 +47,10 @@ export class Cache<Out> implements AsyncDisposable {
     reading: Reading<Out>,
     options?: CallOptions,
   ): Promise<Cache<Out>> {
-    using wait = new Wait(store.clock, options);
+    using ctx = new OperationContext(store.clock, options);
     const cache = new Cache(store, range, reading);
     try {
-      await cache.#until(() => cache.#revision > 0, wait);
+      await cache.#until(() => cache.#revision > 0, ctx);
       return cache;
     } catch (error) {
       await cache.close();
@@ -95,7 +95,7 @@ export class Cache<Out> implements AsyncDisposable {
 
   /** Waits until the cache includes every write acknowledged to any client before this call. */
   async refresh(options?: CallOptions): Promise<void> {
-    using wait = new Wait(this.#store.clock, checkOptions("cache.refresh", options, is.CALL));
+    using ctx = new OperationContext(this.#store.clock, checkOptions("cache.refresh", options, is.CALL));
     const { key, rangeEnd } = this.#range;
     const newest = { rangeEnd, limit: 1, sortOrder: SortOrder.descend, sortTarget: SortTarget.mod, keysOnly: true };
     const request = {
@@ -103,7 +103,7 @@ export class Cache<Out> implements AsyncDisposable {
       success: [getOp(key, newest), getOp(key, { rangeEnd, countOnly: true })],
       failure: [],
     };
-    const { header, responses } = await wait.for(this.#store.txn(request, wait.call()));
+    const { header, responses } = await ctx.race(this.#store.txn(request, ctx.callOptions()));
     const lastPut = rangeAt(responses, 0).kvs[0]?.modRevision ?? 0;
     const { count } = rangeAt(responses, 1);
     // A watch does not tell of revisions that change nothing here. As new as the store is also what lacks no put, and no
@@ -113,7 +113,7 @@ export class Cache<Out> implements AsyncDisposable {
       (this.#revision >= lastPut && this.#kvs.size === count && this.#lastPut() === lastPut);
     // Revisions of different generations cannot be compared. A later generation was loaded after this call began.
     const generation = clusterGeneration(this.#store);
-    await this.#until(() => this.#generation > generation || (this.#generation === generation && isCurrent()), wait);
+    await this.#until(() => this.#generation > generation || (this.#generation === generation && isCurrent()), ctx);
   }
 
   /** The revision of the newest cached key. A restore may have undone that write. */
@@ -150,13 +150,13 @@ export class Cache<Out> implements AsyncDisposable {
     this.#wake();
   }
 
-  async #until(done: () => boolean, wait: Wait): Promise<void> {
+  async #until(done: () => boolean, ctx: OperationContext): Promise<void> {
     for (;;) {
       this.#check();
       if (done()) return;
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#waiting.add(resolve);
-      await wait.held(promise).finally(() => this.#waiting.delete(resolve));
+      await ctx.raceKeepingAlive(promise).finally(() => this.#waiting.delete(resolve));
     }
   }
 

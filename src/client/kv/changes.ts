@@ -3,7 +3,7 @@
 import type { WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
-import { isRetryable, Wait } from "../context/operation-context.ts";
+import { isRetryable, OperationContext } from "../context/operation-context.ts";
 import { Change, type Reading } from "./entry.ts";
 import { closedSince, type KeyRange } from "./list-and-watch.ts";
 
@@ -23,17 +23,17 @@ export async function* changes<Out>(
   reading: Reading<Out>,
   { signal, from = 0, previous = false, without = [] }: WatchOptions,
 ): AsyncGenerator<Change<Out>, void, undefined> {
-  using wait = new Wait(store.clock, signal === undefined ? {} : { signal });
+  using ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
   const backoff = new Backoff(store.random);
   const wasClosed = closedSince(store);
   let startRevision = from;
-  while (!wait.over) {
+  while (!ctx.isDone) {
     const watch = store.watch(
       { ...range, startRevision, prevKv: previous, without, progress: false },
-      { signal: wait.signal },
+      { signal: ctx.signal },
     );
     try {
-      if (startRevision === 0) startRevision = await wait.for(watch.ready);
+      if (startRevision === 0) startRevision = await ctx.race(watch.ready);
       for await (const { events, revision } of watch) {
         backoff.reset();
         for (const event of events) yield new Change(event, reading);
@@ -41,9 +41,9 @@ export async function* changes<Out>(
       }
       return;
     } catch (error) {
-      if (wait.over || wasClosed()) return;
+      if (ctx.isDone || wasClosed()) return;
       if (!isRetryable(error)) throw error;
-      await wait.sleep(backoff.next()).catch(() => undefined);
+      await ctx.sleep(backoff.next()).catch(() => undefined);
     }
   }
 }

@@ -14,7 +14,7 @@ import type { ByteString, KeyValue, WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { Store, WatchCall } from "../connection/store.ts";
-import { hasCode, isRetryable, Wait } from "../context/operation-context.ts";
+import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { rangeRequest } from "./requests.ts";
 
 /** `key` and `rangeEnd` of a request. */
@@ -42,16 +42,16 @@ export async function* follow(
 ): AsyncGenerator<Followed, void, undefined> {
   const kvs = new Map<ByteString, KeyValue>();
   const watching = new AbortController();
-  using wait = new Wait(store.clock, signal === undefined ? {} : { signal });
+  using ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
   const stop = (): void => watching.abort();
-  wait.signal.addEventListener("abort", stop, { once: true });
+  ctx.signal.addEventListener("abort", stop, { once: true });
   const backoff = new Backoff(store.random);
   const wasClosed = closedSince(store);
   try {
-    while (!wait.over) {
+    while (!ctx.isDone) {
       try {
         const generation = clusterGeneration(store);
-        const { kvs: found, header } = await wait.for(store.range(rangeRequest(range.key, range), wait.call()));
+        const { kvs: found, header } = await ctx.race(store.range(rangeRequest(range.key, range), ctx.callOptions()));
         if (generation !== clusterGeneration(store)) continue;
         const { revision } = header;
         const events = replace(kvs, found, revision);
@@ -67,9 +67,9 @@ export async function* follow(
         }
         if (store.state.is === "closed") return;
       } catch (error) {
-        if (wait.over || wasClosed()) return;
+        if (ctx.isDone || wasClosed()) return;
         if (!isRetryable(error) && !hasCode(error, "COMPACTED")) throw error;
-        await wait.sleep(backoff.next()).catch(() => undefined);
+        await ctx.sleep(backoff.next()).catch(() => undefined);
       }
     }
   } finally {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Clock } from "../../environment.ts";
-import { STAMP_LENGTH, Stamps, TOKEN_LENGTH } from "./ordered-ids.ts";
+import { OrderedIds, STAMP_LENGTH, TOKEN_LENGTH } from "./ordered-ids.ts";
 
 /** A program whose chance is counted on. */
 function program(draw: bigint) {
@@ -14,17 +14,17 @@ function program(draw: bigint) {
       return draw;
     },
   };
-  return { stamps: new Stamps({ clock, random }), drawn: () => drawn };
+  return { orderedIds: new OrderedIds({ clock, random }), drawn: () => drawn };
 }
 
 test("tokens of programs that send in the same millisecond differ by 64 bits, which each draws once", () => {
   const [one, two] = [program(7n), program(7n + 2n ** 40n)];
   for (let at = 0; at < 1_000; at++) {
-    const [a, b] = [one.stamps.next(), two.stamps.next()];
+    const [a, b] = [one.orderedIds.next(), two.orderedIds.next()];
     assert.equal(a.slice(0, STAMP_LENGTH), b.slice(0, STAMP_LENGTH));
     assert.notEqual(a, b);
     assert.equal(a.length, TOKEN_LENGTH);
   }
   assert.deepEqual([one.drawn(), two.drawn()], [1, 1]);
-  assert.equal(program(2n ** 64n - 1n).stamps.next().length, TOKEN_LENGTH);
+  assert.equal(program(2n ** 64n - 1n).orderedIds.next().length, TOKEN_LENGTH);
 });

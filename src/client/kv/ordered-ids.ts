@@ -22,7 +22,7 @@ export const STAMP_LENGTH = 14;
 const OWN_LENGTH = 13;
 export const TOKEN_LENGTH: number = STAMP_LENGTH + OWN_LENGTH;
 
-export class Stamps {
+export class OrderedIds {
   readonly #clock: Clock;
   readonly #own: ByteString;
   #last = 0;

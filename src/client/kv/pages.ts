@@ -4,7 +4,7 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { SortOrder } from "../../shared/wire/kv.ts";
 import type { ReadOptions, Store } from "../connection/store.ts";
-import { hasCode, Wait } from "../context/operation-context.ts";
+import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { Entry, type Reading } from "./entry.ts";
 import type { KeyRange } from "./list-and-watch.ts";
 import { rangeRequest } from "./requests.ts";
@@ -43,7 +43,7 @@ export async function* entries<Out>(
 ): AsyncGenerator<Entry<Out>, void, undefined> {
   options = checkOptions("kv.range", options, RANGE);
   const { limit, reverse = false, keysOnly = false, pageSize = DEFAULT_PAGE_SIZE } = options;
-  using wait = new Wait(store.clock, options);
+  using ctx = new OperationContext(store.clock, options);
   let { consistency } = options;
   let { key, rangeEnd } = range;
   let revision = options.revision ?? 0;
@@ -54,8 +54,8 @@ export async function* entries<Out>(
   while (left > 0) {
     const order = reverse ? { sortOrder: SortOrder.descend } : {};
     const request = rangeRequest(key, { rangeEnd, revision, limit: Math.min(left, size), keysOnly, ...order });
-    const call = consistency === undefined ? wait.call() : { ...wait.call(), consistency };
-    const page = await wait.for(store.range(request, call)).catch((error: unknown) => {
+    const call = consistency === undefined ? ctx.callOptions() : { ...ctx.callOptions(), consistency };
+    const page = await ctx.race(store.range(request, call)).catch((error: unknown) => {
       if (hasCode(error, "RESPONSE_TOO_LARGE") && size > 1) size = Math.ceil(size / 2);
       // Another member than before, which has not come so far yet: the cluster has.
       else if (hasCode(error, "FUTURE_REVISION") && isOwn && consistency === "serializable")

@@ -20,7 +20,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, Compare, KeyValue, LeaseId, RangeResult, RequestOp } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Reply } from "../connection/store.ts";
-import { hasCode, Wait } from "../context/operation-context.ts";
+import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { encodeWith } from "./codec.ts";
 import { LEASE, leaseIdOf, type Scope } from "./conditions.ts";
 import { Entry } from "./entry.ts";
@@ -45,7 +45,7 @@ type Kept = { readonly value: ByteString; readonly lease: LeaseId } | null;
 /** The handle passed to a `Kv.transaction` callback. It is valid only until the callback finishes. */
 export class Transaction<In, Out> {
   readonly #scope: Scope<In, Out>;
-  readonly #wait: Wait;
+  readonly #ctx: OperationContext;
   /** What was read; null: there was none. */
   readonly #read = new Map<ByteString, KeyValue | null>();
   readonly #ranges: KeyRange[] = [];
@@ -58,9 +58,9 @@ export class Transaction<In, Out> {
   #asking = 0;
   #over = false;
 
-  constructor(scope: Scope<In, Out>, wait: Wait) {
+  constructor(scope: Scope<In, Out>, ctx: OperationContext) {
     this.#scope = scope;
-    this.#wait = wait;
+    this.#ctx = ctx;
   }
 
   /** Reads a key from the transaction's snapshot, including its own writes. Returns null if the key does not exist. */
@@ -129,11 +129,11 @@ export class Transaction<In, Out> {
     );
     try {
       // Not raced with the wait: its signal goes with the call, and a write that has left is told as such.
-      const call = this.#wait.call();
+      const call = this.#ctx.callOptions();
       return (await this.#scope.store.txn({ compare, success, failure: [] }, call)).succeeded;
     } catch (error) {
       // It never left: then its end is that of the wait.
-      if (hasCode(error, "ABORTED")) this.#wait.check();
+      if (hasCode(error, "ABORTED")) this.#ctx.throwIfDone();
       if (!hasCode(error, "TOO_MANY_OPS")) throw error;
       throw new QuorateError(
         "TOO_MANY_OPS",
@@ -165,7 +165,7 @@ export class Transaction<In, Out> {
     const request = rangeRequest(key, { rangeEnd, revision: this.#revision });
     this.#asking += 1;
     try {
-      return await this.#wait.for(this.#scope.store.range(request, this.#wait.call()));
+      return await this.#ctx.race(this.#scope.store.range(request, this.#ctx.callOptions()));
     } finally {
       this.#asking -= 1;
     }
@@ -194,19 +194,19 @@ export async function runTransaction<In, Out, T>(
   is.callback(work, "kv.transaction", "work");
   const { attempts = DEFAULT_ATTEMPTS, ...options } = checkOptions("kv.transaction", given, TRANSACTION);
   const { clock, random } = scope.store;
-  using wait = new Wait(clock, options);
+  using ctx = new OperationContext(clock, options);
   const backoff = new Backoff(random, 2, 200);
   for (let attempt = 1; attempt <= attempts; attempt++) {
-    wait.check();
+    ctx.throwIfDone();
     try {
-      const tx = new Transaction(scope, wait);
+      const tx = new Transaction(scope, ctx);
       const result = await work(tx);
       if (await tx.commit()) return result;
     } catch (error) {
       // The revision that it began to read at is forgotten meanwhile.
       if (!hasCode(error, "COMPACTED")) throw error;
     }
-    await wait.sleep(backoff.next());
+    await ctx.sleep(backoff.next());
   }
   throw conflict(attempts);
 }

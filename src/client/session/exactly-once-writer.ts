@@ -24,11 +24,11 @@ import { Backoff } from "../connection/backoff.ts";
 import { storeErrors } from "../connection/errors.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
-import { type Ending, hasCode, isRetryable, Wait } from "../context/operation-context.ts";
+import { type EndSignal, hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { comparison, deleteOp, getOp, isCreatedAt, putOp, putRequest, rangeAt, rangeRequest } from "../kv/requests.ts";
 
 /** The session in whose name writes are made, as far as they need to know it. */
-export interface Leaseholder extends Ending {
+export interface Leaseholder extends EndSignal {
   readonly store: Store;
   readonly id: LeaseId;
   /** Returns whether the session is still alive. */
@@ -78,45 +78,49 @@ export class SettledWrites {
    * @param caller once it is over, nothing more is sent than what finds the outcome out
    * @throws QuorateError if the session ends before the outcome is known, or the store refuses the transaction
    */
-  async transact(request: TxnRequest, mark: Mark, caller?: Wait): Promise<Settled> {
-    const settled = await this.attempt(request, mark, caller);
+  async transact(request: TxnRequest, mark: Mark, callerCtx?: OperationContext): Promise<Settled> {
+    const settled = await this.attempt(request, mark, callerCtx);
     if ("refused" in settled) throw settled.refused;
     return settled;
   }
 
   /** `transact` for who can go on with another session where this one's lease was gone before. */
-  async attempt(request: TxnRequest, mark: Mark, caller?: Wait): Promise<Settled | Refused> {
+  async attempt(request: TxnRequest, mark: Mark, callerCtx?: OperationContext): Promise<Settled | Refused> {
     const before = this.#last.get(mark.key);
     const { promise: done, resolve: finish } = Promise.withResolvers<void>();
     this.#last.set(mark.key, done);
     try {
       await before;
-      return await this.#transact(request, mark, caller);
+      return await this.#transact(request, mark, callerCtx);
     } finally {
       if (this.#last.get(mark.key) === done) this.#last.delete(mark.key);
       finish();
     }
   }
 
-  async #transact(request: TxnRequest, mark: Mark, caller: Wait | undefined): Promise<Settled | Refused> {
+  async #transact(
+    request: TxnRequest,
+    mark: Mark,
+    callerCtx: OperationContext | undefined,
+  ): Promise<Settled | Refused> {
     const { store } = this.#session;
-    using wait = new Wait(store.clock, {}, this.#session);
+    using ctx = new OperationContext(store.clock, {}, this.#session);
     const backoff = new Backoff(store.random);
     const before = this.#lastRevision;
     for (;;) {
       // Nothing is under way here: who has given up, and was told so, must not find it made long after.
-      caller?.check();
+      callerCtx?.throwIfDone();
       const gate = this.#gateRevision;
       const { compare, success, failure } = request;
       try {
-        const reply = await wait.for(
+        const reply = await ctx.race(
           store.txn(
             {
               compare: [comparison(this.#gate, { modRevision: gate }), ...compare],
               success: [...success, putOp(mark.key, mark.value, this.#session.id)],
               failure: [...failure, getOp(this.#gate)],
             },
-            wait.call(),
+            ctx.callOptions(),
           ),
         );
         const { revision } = reply.header;
@@ -128,22 +132,22 @@ export class SettledWrites {
         if (found > this.#gateRevision) this.#gateRevision = found;
         else if (this.#gateRevision === gate) await this.#move();
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         if (hasCode(error, "LEASE_NOT_FOUND")) {
           // Its own is one of those that the transaction may name.
           await this.#lookAfterLease(error);
-          if (wait.over) return { refused: wait.signal.reason as QuorateError };
+          if (ctx.isDone) return { refused: ctx.signal.reason as QuorateError };
           throw error;
         }
         if (hasCode(error, "OUTCOME_UNKNOWN")) {
-          const revision = await this.#findOut(error, mark, before, wait);
+          const revision = await this.#findOut(error, mark, before, ctx);
           if (revision !== null) return { applied: true, revision, responses: null };
           const noSpace = noSpaceOf(error);
           if (noSpace !== null) throw noSpace;
         } else if (!isRetryable(error)) {
           throw error;
         }
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   }
@@ -152,7 +156,7 @@ export class SettledWrites {
    * Resolves an unknown outcome. Returns the transaction's revision, or null if it was not applied and never will be.
    * @throws QuorateError the reason for the session's end; `OUTCOME_UNKNOWN` if the store refuses the calls that would tell
    */
-  async #findOut(unknown: unknown, mark: Mark, before: number, wait: Wait): Promise<number | null> {
+  async #findOut(unknown: unknown, mark: Mark, before: number, ctx: OperationContext): Promise<number | null> {
     const backoff = new Backoff(this.#session.store.random);
     // A transaction that was answered with NOSPACE is no longer in flight, so the gate need not move.
     const wasAnswered = noSpaceOf(unknown) !== null;
@@ -162,14 +166,14 @@ export class SettledWrites {
         const kv = await this.#read(mark.key);
         if (this.#isOwn(kv, mark, before)) return kv.modRevision;
         if (isFinal) break;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
       // A missing mark proves nothing if it has expired with the lease.
       await this.#lookAfterLease(unknown);
-      wait.check();
+      ctx.throwIfDone();
       return null;
     } catch (error) {
-      wait.check();
+      ctx.throwIfDone();
       throw storeErrors.outcomeUnknown("a write", error instanceof Error ? error : new Error(String(error)));
     }
   }
@@ -186,10 +190,10 @@ export class SettledWrites {
   }
 
   /** `transact` for a caller who may give up: then the mark's key is deleted as soon as it was put. */
-  async take(request: TxnRequest, mark: Mark, wait: Wait): Promise<Settled> {
-    const taking = this.transact(request, mark, wait);
+  async take(request: TxnRequest, mark: Mark, ctx: OperationContext): Promise<Settled> {
+    const taking = this.transact(request, mark, ctx);
     try {
-      return await wait.for(taking);
+      return await ctx.race(taking);
     } catch (error) {
       const undo = async (): Promise<void> => {
         const settled = await taking;
@@ -213,17 +217,17 @@ export class SettledWrites {
   async deleteIf(key: ByteString, isSame: Compare): Promise<void> {
     const request = { compare: [isSame], success: [deleteOp(key)], failure: [] };
     const { store } = this.#session;
-    using wait = new Wait(store.clock, {}, this.#session);
+    using ctx = new OperationContext(store.clock, {}, this.#session);
     const backoff = new Backoff(store.random);
     while (this.#session.check()) {
       try {
-        await wait.for(store.txn(request, wait.call()));
+        await ctx.race(store.txn(request, ctx.callOptions()));
         return;
       } catch (error) {
         // Nobody renews the lease any more.
         if (hasCode(error, "CLOSED")) this.#session.gone(error);
         // To delete it twice does no harm, so that an unknown outcome is no better or worse than a refusal.
-        await wait.sleep(backoff.next()).catch(() => undefined);
+        await ctx.sleep(backoff.next()).catch(() => undefined);
       }
     }
   }
@@ -250,7 +254,7 @@ export class SettledWrites {
 
   async #putGate(): Promise<void> {
     const { store, id } = this.#session;
-    const reply = await this.#repeat((wait) => store.put(putRequest(this.#gate, "", id), wait.call()));
+    const reply = await this.#repeat((ctx) => store.put(putRequest(this.#gate, "", id), ctx.callOptions()));
     this.#gateRevision = reply.header.revision;
     this.#answered(reply.header.revision);
   }
@@ -258,29 +262,29 @@ export class SettledWrites {
   /** Ends the session if it was its lease that the store did not find. */
   async #lookAfterLease(error: unknown): Promise<void> {
     const { store, id } = this.#session;
-    const { ttlSeconds } = await this.#repeat((wait) => store.leaseState(id, false, wait.call()));
+    const { ttlSeconds } = await this.#repeat((ctx) => store.leaseState(id, false, ctx.callOptions()));
     if (ttlSeconds < 0) this.#session.gone(error);
   }
 
   async #read(key: ByteString): Promise<KeyValue | null> {
-    const { kvs } = await this.#repeat((wait) => this.#session.store.range(rangeRequest(key), wait.call()));
+    const { kvs } = await this.#repeat((ctx) => this.#session.store.range(rangeRequest(key), ctx.callOptions()));
     return kvs[0] ?? null;
   }
 
   /** Something that may be done more than once, until it is. @throws QuorateError when the session ends */
-  async #repeat<T>(run: (wait: Wait) => Promise<T>): Promise<T> {
+  async #repeat<T>(run: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const { store } = this.#session;
-    using wait = new Wait(store.clock, {}, this.#session);
+    using ctx = new OperationContext(store.clock, {}, this.#session);
     const backoff = new Backoff(store.random);
     for (;;) {
       try {
-        return await wait.for(run(wait));
+        return await ctx.race(run(ctx));
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         if (hasCode(error, "LEASE_NOT_FOUND")) this.#session.gone(error);
-        wait.check();
+        ctx.throwIfDone();
         if (!isRetryable(error) && !isResponseLost(error)) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   }

@@ -1,10 +1,10 @@
 import type { QuorateError } from "../../errors.ts";
-import { Handlers } from "../context/listeners.ts";
-import type { Ending } from "../context/operation-context.ts";
+import { Listeners } from "../context/listeners.ts";
+import type { EndSignal } from "../context/operation-context.ts";
 
 /** Ends once, with a reason, and notifies its listeners. Much cheaper than an `AbortController`. */
-export class Lifetime implements Ending {
-  readonly #handlers = new Handlers();
+export class Lifetime implements EndSignal {
+  readonly #handlers = new Listeners();
   #reason: QuorateError | null = null;
 
   /** Null until it ends. */

@@ -26,7 +26,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import { tell } from "../connection/diagnostics.ts";
 import type { CallOptions, LeaseGrant, Store } from "../connection/store.ts";
-import { hasCode, Wait } from "../context/operation-context.ts";
+import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { closedError, lost, notOpened } from "./errors.ts";
 import { type Leaseholder, SettledWrites } from "./exactly-once-writer.ts";
 import { Lifetime } from "./lifetime.ts";
@@ -85,12 +85,12 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   /** Opens a session. @throws QuorateError if `ttlMs` is not a positive number, or the lease is not granted */
   static async open(store: Store, options: SessionOptions = {}, call?: CallOptions): Promise<Session> {
     const { ttlMs = DEFAULT_TTL_MS } = checkOptions("session", options, OPTIONS);
-    using wait = new Wait(store.clock, checkOptions("session", call, is.CALL));
+    using ctx = new OperationContext(store.clock, checkOptions("session", call, is.CALL));
     for (let attempt = 1; ; attempt++) {
       try {
-        return new Session(store, await store.grantLease(Math.ceil(ttlMs / 1_000), 0n, wait.call()));
+        return new Session(store, await store.grantLease(Math.ceil(ttlMs / 1_000), 0n, ctx.callOptions()));
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         // A lease of which nobody knows the id hurts nobody and ends by itself, so that another one may be asked for.
         if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
         if (attempt === GRANT_ATTEMPTS) throw notOpened(error);

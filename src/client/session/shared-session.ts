@@ -5,7 +5,7 @@
  */
 
 import type { CallOptions, Store } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { closedSharing } from "./errors.ts";
 import { REVOKE_TIMEOUT_MS, Session, type SessionOptions, type SessionSource } from "./session.ts";
 
@@ -29,8 +29,8 @@ export class SharedSession implements SessionSource, AsyncDisposable {
     this.#opening ??= this.#open().finally(() => {
       this.#opening = null;
     });
-    using wait = new Wait(this.store.clock, options);
-    return await wait.for(this.#opening);
+    using ctx = new OperationContext(this.store.clock, options);
+    return await ctx.race(this.#opening);
   }
 
   /**
@@ -41,8 +41,8 @@ export class SharedSession implements SessionSource, AsyncDisposable {
     this.#closed = true;
     if (this.#opening !== null) {
       const { timeoutMs = REVOKE_TIMEOUT_MS } = options;
-      using wait = new Wait(this.store.clock, { ...options, timeoutMs });
-      await wait.for(this.#opening).catch(() => undefined);
+      using ctx = new OperationContext(this.store.clock, { ...options, timeoutMs });
+      await ctx.race(this.#opening).catch(() => undefined);
     }
     await this.#session?.close(options);
   }

@@ -1,6 +1,6 @@
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import type { Store } from "../connection/store.ts";
-import { hasCode, type Wait } from "../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../context/operation-context.ts";
 import { SharedState } from "./shared-state.ts";
 
 const GRANT_ATTEMPTS = 3;
@@ -29,13 +29,13 @@ export class TtlLeases {
   }
 
   /** A key that is put on it now is kept for `keepMs` at least. */
-  async lease(wait: Wait): Promise<LeaseId> {
+  async lease(ctx: OperationContext): Promise<LeaseId> {
     const { current } = this;
     if (current !== null) return current;
     this.#granting ??= this.#grant().finally(() => {
       this.#granting = null;
     });
-    return await wait.for(this.#granting);
+    return await ctx.race(this.#granting);
   }
 
   /** Its lease ended before its time, as when somebody revoked it: who asks next gets another. */

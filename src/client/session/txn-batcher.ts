@@ -31,7 +31,7 @@ import {
 } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { Store } from "../connection/store.ts";
-import { type Ending, hasCode, isRetryable, Wait } from "../context/operation-context.ts";
+import { type EndSignal, hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { deleteOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import { isRefusal, outcomeUnknown } from "./errors.ts";
 import { traceOf } from "./infer-outcome.ts";
@@ -115,7 +115,7 @@ export class Combiner {
    * @throws QuorateError `OUTCOME_UNKNOWN` if the session or the patience ends while it is under way; why, if before: then it
    * is not written
    */
-  add(step: Step, patience?: Ending): Promise<Stepped> {
+  add(step: Step, patience?: EndSignal): Promise<Stepped> {
     return this.#enqueue(step, "afterEvent", patience);
   }
 
@@ -124,7 +124,7 @@ export class Combiner {
     return this.#enqueue(step, "soon");
   }
 
-  #enqueue(step: Step, when: "afterEvent" | "soon", patience?: Ending): Promise<Stepped> {
+  #enqueue(step: Step, when: "afterEvent" | "soon", patience?: EndSignal): Promise<Stepped> {
     const { promise, resolve, reject } = Promise.withResolvers<Stepped>();
     const { bytes, ops, keys, ranges } = measured(step.request);
     const one: Waiting = { step, bytes, ops, keys, ranges, resolve, reject };
@@ -148,8 +148,8 @@ export class Combiner {
   settle(step: Step): Promise<Stepped> {
     return this.addLater(step).catch(async (error: unknown) => {
       if (!hasCode(error, "NO_SPACE")) throw error;
-      using wait = new Wait(this.#store.clock, {}, this.session);
-      await wait.sleep(NO_SPACE_PAUSE_MS);
+      using ctx = new OperationContext(this.#store.clock, {}, this.session);
+      await ctx.sleep(NO_SPACE_PAUSE_MS);
       return await this.settle(step);
     });
   }
@@ -258,15 +258,15 @@ export class Combiner {
 
   /** `read` of several ranges, all of one revision. */
   async readAll(success: readonly RequestOp[]): Promise<readonly ResponseOp[]> {
-    using wait = new Wait(this.#store.clock, {}, this.session);
+    using ctx = new OperationContext(this.#store.clock, {}, this.session);
     const backoff = new Backoff(this.#store.random);
     for (;;) {
       try {
-        return (await wait.for(this.#store.txn({ compare: [], success, failure: [] }, wait.call()))).responses;
+        return (await ctx.race(this.#store.txn({ compare: [], success, failure: [] }, ctx.callOptions()))).responses;
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         if (!isRetryable(error)) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   }

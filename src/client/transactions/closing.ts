@@ -1,8 +1,8 @@
-import type { Ending } from "../context/operation-context.ts";
+import type { EndSignal } from "../context/operation-context.ts";
 import { closedTransactions } from "./errors.ts";
 
 /** Ends all waiting when this is closed. */
-export class Closing implements Ending {
+export class Closing implements EndSignal {
   readonly #handlers = new Set<(reason: ReturnType<typeof closedTransactions>) => void>();
   closed = false;
 

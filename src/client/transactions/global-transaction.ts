@@ -8,7 +8,7 @@
 import type { QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { Store } from "../connection/store.ts";
-import { hasCode, type Wait } from "../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../context/operation-context.ts";
 import { Kv } from "../kv/kv.ts";
 import { partiallyCommitted, transactionOver } from "./errors.ts";
 import { handleOf } from "./handle.ts";
@@ -30,7 +30,7 @@ export interface Begun {
 /** What a transaction gets from those who run it. */
 export interface TransactionContext {
   readonly name: TransactionName;
-  readonly wait: Wait;
+  readonly ctx: OperationContext;
   /** Checks that the commit protocol can use a participant, before its branch begins. */
   readonly admit?: ((participant: Participant<object>) => Promise<void>) | undefined;
   /** Says that it is there, for who has to find it by its name. */
@@ -77,7 +77,7 @@ export class RunningTransaction implements GlobalTransaction {
   }
 
   get signal(): AbortSignal {
-    return this.#context.wait.signal;
+    return this.#context.ctx.signal;
   }
 
   on<In, Out>(kv: Kv<In, Out>, options?: TransactionKvOptions): TransactionKv<In, Out>;
@@ -129,10 +129,10 @@ export class RunningTransaction implements GlobalTransaction {
     }
     const admitted = this.#context.admit?.(participant);
     this.#context.register(participant);
-    const { wait } = this.#context;
+    const { ctx } = this.#context;
     const branch = (async () => {
       if (admitted !== undefined) await admitted;
-      return await participant.begin(this.name, wait.call(), { isolation });
+      return await participant.begin(this.name, ctx.callOptions(), { isolation });
     })();
     // Who works with it hears of it; and if nobody does, who runs the transaction.
     branch.then(

@@ -14,7 +14,7 @@
 import type { ByteString, Compare, RequestOp } from "../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { deleteOp, isAbsent, isCreatedAt, putOp } from "../kv/requests.ts";
-import { clusterWait } from "../session/cluster-wait.ts";
+import { clusterContext } from "../session/cluster-context.ts";
 import { outcomeUnknown } from "../session/errors.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { Combiner, type Stepped } from "../session/txn-batcher.ts";
@@ -56,11 +56,11 @@ export class Ledger {
    * @throws QuorateError `OUTCOME_UNKNOWN` then
    */
   async orUnknown<T>(what: string, writing: Promise<T>, options: CallOptions): Promise<T> {
-    using wait = clusterWait(this.store, options);
+    using ctx = clusterContext(this.store, options);
     try {
-      return await wait.for(writing);
+      return await ctx.race(writing);
     } catch (error) {
-      throw wait.over ? outcomeUnknown(what, error) : error;
+      throw ctx.isDone ? outcomeUnknown(what, error) : error;
     }
   }
 }

@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../environment.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import type { TransactionName } from "./participant.ts";
 
 /** The arguments of `TransactionRecords.replace`. */
@@ -42,14 +42,14 @@ export class RecordBatches {
   /** A caller that times out or cancels does not affect the rest of its batch. */
   async replace(replacement: Replacement, call: CallOptions): Promise<boolean> {
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = call;
-    using wait = new Wait(this.#clock, { ...call, timeoutMs });
-    wait.check();
+    using ctx = new OperationContext(this.#clock, { ...call, timeoutMs });
+    ctx.throwIfDone();
     const result = Promise.withResolvers<boolean>();
     const queued: Queued = { ...replacement, result, timeoutMs, leave: () => void this.#queue.delete(queued) };
     this.#queue.add(queued);
     if (this.#freeSlots > 0) void this.#drain();
     try {
-      return await wait.for(result.promise);
+      return await ctx.race(result.promise);
     } finally {
       queued.leave();
     }

@@ -20,7 +20,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { tell } from "../connection/diagnostics.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
-import { hasCode, Wait } from "../context/operation-context.ts";
+import { hasCode, OperationContext } from "../context/operation-context.ts";
 import type { SessionSource } from "../session/session.ts";
 import { Closing } from "./closing.ts";
 import { type Attempt, type Commit, twoPhaseAttempt } from "./coordinator/attempt.ts";
@@ -199,18 +199,18 @@ export class Transactions implements AsyncDisposable {
     options = checkOptions("transaction", options, RUN);
     const { attempts = 1, timeoutMs = DEFAULT_TIMEOUT_MS, protocol = "2pc" } = options;
     const { clock, random } = this.#store;
-    using wait = new Wait(clock, { ...options, timeoutMs }, this.#closing);
+    using ctx = new OperationContext(clock, { ...options, timeoutMs }, this.#closing);
     const endsAt = clock.now() + timeoutMs;
     const backoff = new Backoff(random);
     this.#startRecovery();
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#once(work, protocol, wait, endsAt);
+        return await this.#once(work, protocol, ctx, endsAt);
       } catch (error) {
         const isConflict = hasCode(error, "TRANSACTION_ABORTED") && hasCode((error as Error).cause, "CONFLICT");
-        if (!isConflict || attempt === attempts || wait.over) throw error;
+        if (!isConflict || attempt === attempts || ctx.isDone) throw error;
         // When there is no time for another one, this is still how it ended.
-        await wait.sleep(backoff.next()).catch(() => Promise.reject(error));
+        await ctx.sleep(backoff.next()).catch(() => Promise.reject(error));
       }
     }
   }
@@ -227,15 +227,15 @@ export class Transactions implements AsyncDisposable {
    */
   async recover(options?: CallOptions): Promise<Recovered> {
     options = checkOptions("transactions.recover", options, is.CALL);
-    using wait = new Wait(this.#store.clock, options, this.#closing);
-    const sweeping = this.#sweeper.pass(wait);
+    using ctx = new OperationContext(this.#store.clock, options, this.#closing);
+    const sweeping = this.#sweeper.pass(ctx);
     const passing = this.#recovery.pass().catch(async (error: unknown) => {
       // Three-phase recovery works without the cluster, and its result must not be lost.
       const { committed, aborted, errors } = await sweeping;
       if (committed + aborted + errors.length === 0) throw error;
       return { slots: 0, committed: 0, aborted: 0, errors: [error] };
     });
-    const [two, three] = await wait.held(Promise.all([passing, sweeping]));
+    const [two, three] = await ctx.raceKeepingAlive(Promise.all([passing, sweeping]));
     return {
       slots: two.slots,
       committed: two.committed + three.committed,
@@ -250,9 +250,9 @@ export class Transactions implements AsyncDisposable {
    */
   async list(options?: CallOptions): Promise<readonly TransactionView[]> {
     options = checkOptions("transactions.list", options, is.CALL);
-    using wait = new Wait(this.#store.clock, options);
+    using ctx = new OperationContext(this.#store.clock, options);
     const twoPhase = await this.#operations.list(options);
-    return [...twoPhase, ...(await wait.held(this.#threePhaseOperations(wait).list()))].sort(oldestFirst);
+    return [...twoPhase, ...(await ctx.raceKeepingAlive(this.#threePhaseOperations(ctx).list()))].sort(oldestFirst);
   }
 
   /**
@@ -263,8 +263,8 @@ export class Transactions implements AsyncDisposable {
     is.text(name, "transactions.show", "name");
     options = checkOptions("transactions.show", options, is.CALL);
     if (!isThreePhase(name)) return await this.#operations.show(name, options);
-    using wait = new Wait(this.#store.clock, options);
-    return await wait.held(this.#threePhaseOperations(wait).show(name));
+    using ctx = new OperationContext(this.#store.clock, options);
+    return await ctx.raceKeepingAlive(this.#threePhaseOperations(ctx).show(name));
   }
 
   /**
@@ -284,9 +284,11 @@ export class Transactions implements AsyncDisposable {
     options = checkOptions("transactions.resolve", options, RESOLVE);
     if (!isThreePhase(name)) return await this.#operations.resolve(name, outcome, options);
     const { clock } = this.#store;
-    using wait = new Wait(clock, options);
-    const operations = this.#threePhaseOperations(wait);
-    const view = await wait.write(`resolve ${name}`, () => wait.held(operations.resolve(name, outcome, options ?? {})));
+    using ctx = new OperationContext(clock, options);
+    const operations = this.#threePhaseOperations(ctx);
+    const view = await ctx.raceWrite(`resolve ${name}`, () =>
+      ctx.raceKeepingAlive(operations.resolve(name, outcome, options ?? {})),
+    );
     const { by, votes, note } = view;
     if (by === "operator") this.#archive.add({ name, outcome, at: clock.wallClock(), by, votes, tookMs: null, note });
     return view;
@@ -302,12 +304,12 @@ export class Transactions implements AsyncDisposable {
     this.#closing.close();
     const { clock } = this.#store;
     const call = { timeoutMs, ...(signal === undefined ? {} : { signal }) };
-    using wait = new Wait(clock, call);
+    using ctx = new OperationContext(clock, call);
     const ended = Promise.all([this.#recovery.close(), this.#threePhase.drain(), ...this.#underWay.values()]);
-    await wait.for(ended).catch(() => undefined);
+    await ctx.race(ended).catch(() => undefined);
     this.#threePhase.stop();
-    if (wait.over) return;
-    await wait.for(Promise.all([this.#slots.close(), this.#archive.flush(wait.call())])).catch(() => undefined);
+    if (ctx.isDone) return;
+    await ctx.race(Promise.all([this.#slots.close(), this.#archive.flush(ctx.callOptions())])).catch(() => undefined);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -320,19 +322,19 @@ export class Transactions implements AsyncDisposable {
     this.#sweeper.start(this.#schedule);
   }
 
-  #threePhaseOperations(wait: Wait): ThreePhaseOperations {
-    return new ThreePhaseOperations(new Directory(this.#threePhaseContext, wait), (name) =>
-      this.#operations.fromAudit(name, { signal: wait.signal }),
+  #threePhaseOperations(ctx: OperationContext): ThreePhaseOperations {
+    return new ThreePhaseOperations(new Directory(this.#threePhaseContext, ctx), (name) =>
+      this.#operations.fromAudit(name, { signal: ctx.signal }),
     );
   }
 
   async #once<T>(
     work: (tx: GlobalTransaction) => Promise<T>,
     protocol: "2pc" | "3pc",
-    wait: Wait,
+    ctx: OperationContext,
     endsAt: number,
   ): Promise<T> {
-    const attempt = await this.#begin(protocol, wait);
+    const attempt = await this.#begin(protocol, ctx);
     const { name } = attempt;
     const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     this.#underWay.set(name, ended);
@@ -345,14 +347,14 @@ export class Transactions implements AsyncDisposable {
     const since = this.#store.clock.wallClock();
     const tx = new RunningTransaction({
       name,
-      wait,
+      ctx,
       admit: attempt.admit,
       register: (participant) => this.#participants.set(participant.name, participant),
       storeOf: (kv) => this.#storeOf(kv),
     });
     let done: { readonly result: T } | { readonly error: unknown };
     try {
-      done = { result: await wait.for(perform(work, tx)) };
+      done = { result: await ctx.race(perform(work, tx)) };
     } catch (error) {
       done = { error };
     }
@@ -365,7 +367,7 @@ export class Transactions implements AsyncDisposable {
     }
     const { parties, refusal } = await this.#parties(name, begun, "error" in done ? done : null);
     const voteTimeoutMs = Math.max(1, endsAt - this.#store.clock.now());
-    const run = attempt.commit({ parties, refused: refusal !== null, wait, voteTimeoutMs, since });
+    const run = attempt.commit({ parties, refused: refusal !== null, ctx, voteTimeoutMs, since });
     void run.ended.then(leave);
     const decided = await run.decided;
     const ending = decided.outcome === "aborted" && refusal !== null ? { ...decided, cause: refusal.error } : decided;
@@ -378,17 +380,21 @@ export class Transactions implements AsyncDisposable {
       case "aborted":
         throw transactionAborted(ending.cause);
       case "committed": {
-        using applying = new Wait(this.#store.clock, { timeoutMs: run.applyTimeoutMs ?? voteTimeoutMs }, wait);
-        await applying.held(run.ended).catch(() => undefined);
+        using applyCtx = new OperationContext(
+          this.#store.clock,
+          { timeoutMs: run.applyTimeoutMs ?? voteTimeoutMs },
+          ctx,
+        );
+        await applyCtx.raceKeepingAlive(run.ended).catch(() => undefined);
         return (done as { readonly result: T }).result;
       }
     }
   }
 
-  async #begin(protocol: "2pc" | "3pc", wait: Wait): Promise<Attempt> {
+  async #begin(protocol: "2pc" | "3pc", ctx: OperationContext): Promise<Attempt> {
     try {
-      if (protocol === "3pc") return await wait.for(this.#threePhase.begin(wait));
-      const slot = await wait.for(this.#slots.acquire(wait.call()));
+      if (protocol === "3pc") return await ctx.race(this.#threePhase.begin(ctx));
+      const slot = await ctx.race(this.#slots.acquire(ctx.callOptions()));
       return twoPhaseAttempt(this.#store, this.#slots, this.#recovery, slot);
     } catch (error) {
       throw this.#failed(error);

@@ -9,7 +9,7 @@
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp } from "../../shared/wire/kv.ts";
-import type { Wait } from "../context/operation-context.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import { malformed } from "../kv/errors.ts";
 import { isCreatedAt, prefixEnd, rangeRequest } from "../kv/requests.ts";
 import type { Settled } from "../session/exactly-once-writer.ts";
@@ -47,7 +47,7 @@ export async function putChunks(
   session: Session,
   keyOf: (at: number) => ByteString,
   payload: ByteString,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<Chunks> {
   if (!isChunked(payload)) return { count: 0, compare: [], release: [], discard: async () => undefined };
   const count = Math.ceil(payload.length / CHUNK_BYTES);
@@ -71,7 +71,7 @@ export async function putChunks(
     const settled = session.writes.transact(nothing, mark);
     puts.push({ key, settled });
     try {
-      compare.push(isCreatedAt(key, (await wait.for(settled)).revision));
+      compare.push(isCreatedAt(key, (await ctx.race(settled)).revision));
     } catch (error) {
       void discard();
       throw error;

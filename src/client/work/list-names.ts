@@ -2,7 +2,7 @@
 
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { prefixEnd, rangeRequest } from "../kv/requests.ts";
 
 /** Names of all of a kind that have any keys, in the order of bytes; one round trip each. */
@@ -11,12 +11,12 @@ export async function* namesOf(
   kind: "queue" | "task" | "topic",
   options?: CallOptions,
 ): AsyncGenerator<string, void, undefined> {
-  using wait = new Wait(store.clock, options);
+  using ctx = new OperationContext(store.clock, options);
   const prefix = `${kind}/`;
   const rangeEnd = prefixEnd(prefix);
   for (let from = prefix; ; ) {
     const request = rangeRequest(from, { rangeEnd, limit: 1, keysOnly: true });
-    const key = (await wait.for(store.range(request, wait.call()))).kvs[0]?.key;
+    const key = (await ctx.race(store.range(request, ctx.callOptions()))).kvs[0]?.key;
     if (key === undefined) return;
     const end = key.indexOf("//", prefix.length);
     // Somebody else's key.

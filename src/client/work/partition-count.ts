@@ -9,7 +9,7 @@ import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
-import { Wait } from "../context/operation-context.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import { SharedState } from "../session/shared-state.ts";
 
@@ -38,12 +38,12 @@ export class Agreement {
   }
 
   /** @throws QuorateError `MISMATCH` */
-  async reach(wait: Wait): Promise<void> {
+  async reach(ctx: OperationContext): Promise<void> {
     if (this.isReached) return;
     this.#reaching ??= this.#reach().finally(() => {
       this.#reaching = null;
     });
-    await wait.for(this.#reaching);
+    await ctx.race(this.#reaching);
   }
 
   async #reach(): Promise<void> {
@@ -51,7 +51,7 @@ export class Agreement {
     const store = this.#store;
     // Who does not know whether it was the first finds out by the next attempt.
     const request = { compare: [isAbsent(key)], success: [putOp(key, `${own}`)], failure: [getOp(key)] };
-    using wait = new Wait(store.clock);
+    using ctx = new OperationContext(store.clock);
     const backoff = new Backoff(store.random);
     let found = (await store.range(rangeRequest(key))).kvs[0]?.value;
     while (found === undefined) {
@@ -60,7 +60,7 @@ export class Agreement {
         found = succeeded ? `${own}` : rangeAt(responses, 0).kvs[0]?.value;
       } catch (error) {
         if (!isResponseLost(error)) throw noSpaceOf(error) ?? error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
     if (found !== `${own}`) throw mismatch(found);

@@ -118,7 +118,7 @@ export const coordinator: readonly Defect[] = [
       file: branch,
       text: '    if (this.#writes.size === 0 && this.#reads.size === 0 && this.#ranges.length === 0) return "readOnly";',
       replacement:
-        '    if (this.#writes.size === 0) {\n      await this.#transact([], wait);\n      return "readOnly";\n    }',
+        '    if (this.#writes.size === 0) {\n      await this.#transact([], ctx);\n      return "readOnly";\n    }',
     },
   ),
   defect(

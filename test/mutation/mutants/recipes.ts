@@ -24,8 +24,8 @@ export const recipes: readonly Defect[] = [
       },
       {
         file: admission,
-        text: "    using wait = new Wait(clock, {}, whole, session);",
-        replacement: "    using wait = new Wait(clock, {}, whole);",
+        text: "    using ctx = new OperationContext(clock, {}, outerCtx, session);",
+        replacement: "    using ctx = new OperationContext(clock, {}, outerCtx);",
       },
       { file: hold, text: "    session.assertHeld();\n    assert(revision", replacement: "    assert(revision" },
     ],
@@ -40,8 +40,8 @@ export const recipes: readonly Defect[] = [
     patches: [
       {
         file: line,
-        text: "        await this.gone(ahead.key, view.revision, wait);\n        backoff.reset();",
-        replacement: "        await this.gone(ahead.key, view.revision, wait);\n        return place;",
+        text: "        await this.gone(ahead.key, view.revision, ctx);\n        backoff.reset();",
+        replacement: "        await this.gone(ahead.key, view.revision, ctx);\n        return place;",
       },
     ],
   },
@@ -131,7 +131,7 @@ export const recipes: readonly Defect[] = [
       {
         file: settledWrites,
         text: "if (this.#isOwn(kv, mark, before)) return kv.modRevision;",
-        replacement: "if (kv === null && wait.over) return 0;",
+        replacement: "if (kv === null && ctx.isDone) return 0;",
       },
     ],
   },

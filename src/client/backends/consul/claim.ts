@@ -3,7 +3,7 @@
  * and destroying the session makes requests that are still in flight fail.
  */
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import type { Claim, ClaimRequest, Grant } from "../../drivers/driver.ts";
 import type { ConsulApi } from "./api.ts";
 import {
@@ -50,18 +50,18 @@ export class ConsulClaim implements Claim {
     this.#request = request;
   }
 
-  async acquire(wait: Wait): Promise<Grant | null> {
+  async acquire(ctx: OperationContext): Promise<Grant | null> {
     const { what, blocking } = this.#request;
     const value = encodeValue(this.#request.value, what);
-    let state = await read(this.#api, this.#layout.key, wait);
+    let state = await read(this.#api, this.#layout.key, ctx);
     for (;;) {
-      const outcome = await this.#attempt(state, value, wait);
+      const outcome = await this.#attempt(state, value, ctx);
       if (typeof outcome !== "string") return outcome;
       if (outcome !== "conflict" && !blocking) return null;
-      if (outcome === "delayed") await wait.sleep(LOCK_DELAY_POLL_MS);
+      if (outcome === "delayed") await ctx.sleep(LOCK_DELAY_POLL_MS);
       state = await (outcome === "taken"
-        ? readAfter(this.#api, this.#layout.key, state.index, { signal: wait.signal })
-        : read(this.#api, this.#layout.key, wait));
+        ? readAfter(this.#api, this.#layout.key, state.index, { signal: ctx.signal })
+        : read(this.#api, this.#layout.key, ctx));
     }
   }
 
@@ -75,12 +75,12 @@ export class ConsulClaim implements Claim {
     await session.destroy();
   }
 
-  async proclaim(value: string, wait: Wait): Promise<boolean> {
+  async proclaim(value: string, ctx: OperationContext): Promise<boolean> {
     const { what } = this.#request;
     const Value = encodeValue(value, what);
     const Session = this.#session?.id ?? "";
     for (;;) {
-      const entry = this.#layout.heldBy(await read(this.#api, this.#layout.key, wait), Session);
+      const entry = this.#layout.heldBy(await read(this.#api, this.#layout.key, ctx), Session);
       if (entry === undefined) return false;
       const { Key, Flags, ModifyIndex: Index } = entry;
       // The index keeps a delayed request from overwriting a later value.
@@ -92,14 +92,18 @@ export class ConsulClaim implements Claim {
     }
   }
 
-  async #attempt(state: Snapshot, value: string, wait: Wait): Promise<Grant | "taken" | "conflict" | "delayed"> {
+  async #attempt(
+    state: Snapshot,
+    value: string,
+    ctx: OperationContext,
+  ): Promise<Grant | "taken" | "conflict" | "delayed"> {
     // Set if an earlier attempt succeeded and its response was lost.
     let entry = this.#session && this.#layout.heldBy(state, this.#session.id);
     if (entry === undefined && !this.#layout.isAvailable(state)) return "taken";
     this.#session ??= await ConsulSession.create(this.#api, this.#request.what, this.#terms);
     const session = this.#session;
     session.lease.assertHeld();
-    wait.check();
+    ctx.throwIfDone();
     if (entry === undefined) {
       const outcome = await this.#layout.take(state, session.id, value);
       if (typeof outcome === "string") return outcome;
@@ -114,8 +118,8 @@ export class ConsulClaim implements Claim {
 
   /** Ends the hold when its key is deleted or its session is destroyed. */
   async #watch(session: ConsulSession): Promise<void> {
-    using hold = new Wait(nodeClock, {}, session.lease);
-    const options = { signal: hold.signal, pollMs: this.#terms.ttlMs };
+    using holdCtx = new OperationContext(nodeClock, {}, session.lease);
+    const options = { signal: holdCtx.signal, pollMs: this.#terms.ttlMs };
     let state: Snapshot | undefined;
     do state = await readAfter(this.#api, this.#layout.key, state?.index ?? 0, options);
     while (this.#layout.heldBy(state, session.id) !== undefined);

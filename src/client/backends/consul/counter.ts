@@ -4,7 +4,7 @@
  * flight per counter, which combines all updates that were waiting.
  */
 import { randomUUID } from "node:crypto";
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { numberOf } from "../../coordination/counter.ts";
 import { outcomeUnknown } from "../../coordination/errors.ts";
 import type { CounterDriver } from "../../drivers/driver.ts";
@@ -20,7 +20,7 @@ const CONFLICT_PAUSE_MS = 10;
 
 interface Update {
   readonly apply: (value: bigint) => bigint;
-  readonly wait: Wait;
+  readonly ctx: OperationContext;
   /** Settles with the value before the update. */
   readonly result: PromiseWithResolvers<bigint>;
 }
@@ -48,17 +48,17 @@ export class Counters {
   driver(name: string): CounterDriver {
     const key = `${prefixOf(name)}.counter`;
     const what = described("counter", name);
-    const update = (apply: Update["apply"], wait: Wait): Promise<bigint> => {
+    const update = (apply: Update["apply"], ctx: OperationContext): Promise<bigint> => {
       const result = Promise.withResolvers<bigint>();
       const queue = this.#queues.get(key);
-      if (queue === undefined) void this.#drain(key, what, [{ apply, wait, result }]);
-      else queue.push({ apply, wait, result });
+      if (queue === undefined) void this.#drain(key, what, [{ apply, ctx, result }]);
+      else queue.push({ apply, ctx, result });
       return result.promise;
     };
     return {
-      get: async (wait) => (await this.#read(key, what, wait)).value,
-      add: async (delta, wait) => (await update((value) => value + delta, wait)) + delta,
-      set: (value, wait) => update(() => value, wait),
+      get: async (ctx) => (await this.#read(key, what, ctx)).value,
+      add: async (delta, ctx) => (await update((value) => value + delta, ctx)) + delta,
+      set: (value, ctx) => update(() => value, ctx),
     };
   }
 
@@ -82,8 +82,8 @@ export class Counters {
         else failure = outcomeUnknown(what, error);
       }
       // Without a failure, only updates whose callers have given up are still unsettled.
-      for (const { result, wait } of batch.updates) {
-        if (failure !== undefined || wait.over) result.reject(failure ?? outcomeUnknown(what, undefined));
+      for (const { result, ctx } of batch.updates) {
+        if (failure !== undefined || ctx.isDone) result.reject(failure ?? outcomeUnknown(what, undefined));
       }
     }
     this.#queues.delete(key);
@@ -92,7 +92,7 @@ export class Counters {
   /** Returns false if another write came first. */
   async #attempt(batch: Batch): Promise<boolean> {
     const { key, what, unresolved } = batch;
-    if (batch.updates.every((update) => update.wait.over)) return true;
+    if (batch.updates.every((update) => update.ctx.isDone)) return true;
     batch.session ??= await this.#currentSession(what);
     const receiptKey = `${key}-${batch.session.id}`;
     // The counter is read before the receipt, so a write that arrives later makes the swap fail.
@@ -117,8 +117,8 @@ export class Counters {
     return true;
   }
 
-  async #read(key: string, what: string, wait?: Wait): Promise<{ value: bigint; index: number }> {
-    const entry = (await read(this.#api, key, wait)).entries.get(key);
+  async #read(key: string, what: string, ctx?: OperationContext): Promise<{ value: bigint; index: number }> {
+    const entry = (await read(this.#api, key, ctx)).entries.get(key);
     return { value: numberOf(entry === undefined ? null : textOf(entry), what), index: entry?.ModifyIndex ?? 0 };
   }
 
@@ -138,7 +138,7 @@ export class Counters {
 function combine(initial: bigint, updates: readonly Update[]): { value: bigint; report: () => void } {
   const previous = new Map<Update, bigint>();
   let value = initial;
-  for (const update of updates.filter(({ wait }) => !wait.over)) {
+  for (const update of updates.filter(({ ctx }) => !ctx.isDone)) {
     previous.set(update, value);
     value = update.apply(value);
   }

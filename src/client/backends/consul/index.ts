@@ -39,8 +39,8 @@ export async function connect(url: string | URL, options?: ConsulOptions): Promi
   const { agents } = settings.api;
   const api = new ConsulApi(settings.api);
   try {
-    await connectWithin(`Consul at ${agents.join(", ")}`, settings.options, async (wait, note) => {
-      await selectAgent(api, agents, wait, note);
+    await connectWithin(`Consul at ${agents.join(", ")}`, settings.options, async (ctx, note) => {
+      await selectAgent(api, agents, ctx, note);
       return api;
     });
   } catch (error) {
@@ -55,9 +55,9 @@ export async function connect(url: string | URL, options?: ConsulOptions): Promi
     election: (name) => electionDriver(api, session, name),
     semaphore: semaphoreDrivers(api, session),
     counter: (name) => counters.driver(name),
-    async close(wait) {
+    async close(ctx) {
       // What cannot be removed in time expires.
-      await wait.for(Promise.allSettled([counters.close(), services.close()])).catch(() => undefined);
+      await ctx.race(Promise.allSettled([counters.close(), services.close()])).catch(() => undefined);
       api.close();
     },
   } satisfies Backend;

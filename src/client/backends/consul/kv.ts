@@ -1,6 +1,6 @@
 /** Linearizable reads, blocking queries and transactions on Consul's key-value store. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { leaseLost, permissionDenied } from "../../drivers/errors.ts";
 import type { ApiResponse, ConsulApi } from "./api.ts";
 
@@ -41,11 +41,11 @@ interface TransactionResponse {
 }
 
 /** Reads a key, or all keys below it if it ends with a slash. */
-export async function read(api: ConsulApi, key: string, wait?: Wait): Promise<Snapshot> {
-  wait?.check();
+export async function read(api: ConsulApi, key: string, ctx?: OperationContext): Promise<Snapshot> {
+  ctx?.throwIfDone();
   // The request outlives the wait, so that its timeout still moves the client away from a silent agent.
   const response = api.request<Entry[]>("GET", pathOf(key), { query: queryOf(key), background: true });
-  return snapshotOf(await (wait?.for(response) ?? response));
+  return snapshotOf(await (ctx?.race(response) ?? response));
 }
 
 /** As `read`, once the result may have changed since `index`. */

@@ -23,10 +23,10 @@ export function electionDriver(api: ConsulApi, terms: SessionTerms, name: string
   };
   return {
     ...keyDriver(api, terms, key),
-    leader: async (wait) => leaderOf(await read(api, key, wait)),
-    async *watch(wait) {
+    leader: async (ctx) => leaderOf(await read(api, key, ctx)),
+    async *watch(ctx) {
       for (let index = 0; ; ) {
-        const state = await readAfter(api, key, index, { signal: wait.signal });
+        const state = await readAfter(api, key, index, { signal: ctx.signal });
         index = state.index;
         yield leaderOf(state);
       }

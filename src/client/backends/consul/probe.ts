@@ -1,4 +1,4 @@
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import type { ConsulApi } from "./api.ts";
 
@@ -19,11 +19,11 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
 export async function selectAgent(
   api: ConsulApi,
   agents: readonly string[],
-  wait: Wait,
+  ctx: OperationContext,
   note: (cause: unknown) => void,
 ): Promise<void> {
   const selected = new AbortController();
-  const signal = AbortSignal.any([wait.signal, selected.signal]);
+  const signal = AbortSignal.any([ctx.signal, selected.signal]);
   const failures = new Map<string, string>();
   const misconfigured = new Set<string>();
   const probe = async (agent: string, position: number): Promise<string> => {

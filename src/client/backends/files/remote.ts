@@ -9,7 +9,7 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { NO_RESUMPTION } from "../../../shared/node/http-client.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import type { StorageCall, StorageRead } from "../../files/storage.ts";
 
@@ -83,19 +83,19 @@ export function storageError(
 }
 
 /** Ends when the caller's signal aborts. */
-export function waitOf({ signal }: StorageCall): Wait {
-  return new Wait(nodeClock, signal && { signal });
+export function contextOf({ signal }: StorageCall): OperationContext {
+  return new OperationContext(nodeClock, signal && { signal });
 }
 
 /** Awaits a step that depends on the server alone. Time spent on a slow source or reader must not count. */
-export async function fromServer<T>(step: Promise<T>, timeoutMs: number, wait: Wait): Promise<T> {
+export async function fromServer<T>(step: Promise<T>, timeoutMs: number, ctx: OperationContext): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const expire = (): void => reject(new Error(`no response within ${timeoutMs} ms`));
   // After an event-loop stall, a response that has already arrived is read first.
   const timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, is.LONGEST_TIMER_MS));
   step.then(resolve, reject);
   try {
-    return await wait.for(promise);
+    return await ctx.race(promise);
   } finally {
     clearTimeout(timer);
   }
@@ -105,23 +105,23 @@ export interface Download {
   readonly server: string;
   readonly timeoutMs: number;
   /** Requests the bytes from `offset`. Resolves with null if the object ends before it. */
-  open(offset: number, wait: Wait): Promise<Readable | null>;
+  open(offset: number, ctx: OperationContext): Promise<Readable | null>;
 }
 
 const ATTEMPTS_WITHOUT_PROGRESS = 2;
 
 /** Resumes after a broken connection: servers and proxies disconnect a reader that pauses. */
 export async function* download(source: Download, options: StorageRead): AsyncGenerator<Uint8Array> {
-  using wait = waitOf(options);
+  using ctx = contextOf(options);
   let offset = options.start ?? 0;
   for (let failures = 0; offset !== options.end; ) {
-    const body = await source.open(offset, wait);
+    const body = await source.open(offset, ctx);
     if (body === null) return;
     const chunks: AsyncIterator<Uint8Array> = body[Symbol.asyncIterator]();
-    const forget = wait.onEnd(() => body.destroy());
+    const forget = ctx.onEnd(() => body.destroy());
     try {
       for (;;) {
-        const next = await fromServer(chunks.next(), source.timeoutMs, wait);
+        const next = await fromServer(chunks.next(), source.timeoutMs, ctx);
         if (next.done) return;
         offset += next.value.length;
         failures = 0;
@@ -131,7 +131,7 @@ export async function* download(source: Download, options: StorageRead): AsyncGe
         await nextIteration();
       }
     } catch (error) {
-      wait.check();
+      ctx.throwIfDone();
       if (++failures === ATTEMPTS_WITHOUT_PROGRESS) {
         throw connectionFailed(`${source.server} stopped sending at byte ${offset}`, error);
       }

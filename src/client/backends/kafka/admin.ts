@@ -1,6 +1,6 @@
 /** Creates and describes topics. */
 
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { mismatch } from "../../work/errors.ts";
 import { BROKER_TIMEOUT_MS, type Cluster, noLeader } from "./cluster.ts";
@@ -131,10 +131,10 @@ export function listOffsets(
   cluster: Cluster,
   name: string,
   timestamp: number,
-  wait: Wait,
+  ctx: OperationContext,
   only?: readonly number[],
 ): Promise<readonly number[]> {
-  return cluster.retry(wait, async () => {
+  return cluster.retry(ctx, async () => {
     const leaders = await cluster.leaders(name);
     const offsets: number[] = [];
     const byLeader = Map.groupBy(only ?? leaders.keys(), (partition) => leaders[partition]);

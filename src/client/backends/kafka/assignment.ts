@@ -1,7 +1,7 @@
 /** A member's partitions during one generation of its group: heartbeats, fetching and offset commits. */
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { countPartitions, EARLIEST, listOffsets } from "./admin.ts";
 import type { GroupContext } from "./context.ts";
 import type { Coordinator, Joined } from "./coordinator.ts";
@@ -23,7 +23,7 @@ export class Assignment {
   readonly partitions: readonly number[];
   readonly windows: Window[] = [];
   /** Ends when the partitions may have another owner. */
-  readonly life: Wait;
+  readonly lifetimeCtx: OperationContext;
   readonly #ending = new AbortController();
   readonly #group: GroupContext;
   readonly #coordinator: Coordinator;
@@ -42,7 +42,7 @@ export class Assignment {
     this.#coordinator = coordinator;
     this.#generation = joined.generation;
     this.partitions = joined.partitions;
-    this.life = new Wait(nodeClock, { signal: this.#ending.signal });
+    this.lifetimeCtx = new OperationContext(nodeClock, { signal: this.#ending.signal });
     this.#extend(joined.at);
   }
 
@@ -61,7 +61,7 @@ export class Assignment {
     };
     this.#sendHeartbeats().catch(reject);
     this.#consume(partitionCount, { ...listener, onRecords, onError: reject }).catch(reject);
-    return this.life.for(promise);
+    return this.lifetimeCtx.race(promise);
   }
 
   /** Makes `run` throw. */
@@ -74,7 +74,7 @@ export class Assignment {
     if (this.#nextCommit === null) {
       this.#nextCommit = this.#lastCommit.then(() => {
         this.#nextCommit = null;
-        return this.#group.cluster.retry(this.life, () => this.#sendCommit());
+        return this.#group.cluster.retry(this.lifetimeCtx, () => this.#sendCommit());
       });
       this.#lastCommit = this.#nextCommit.catch(this.#outcome.reject);
     }
@@ -96,7 +96,7 @@ export class Assignment {
   }
 
   #extend(from: number): void {
-    this.life.check();
+    this.lifetimeCtx.throwIfDone();
     this.#validUntil = from + SAFE_FRACTION * this.#group.sessionTtlMs;
     this.#expiry?.cancel();
     const leftMs = Math.max(0, this.#validUntil - nodeClock.now());
@@ -105,10 +105,10 @@ export class Assignment {
 
   async #sendHeartbeats(): Promise<never> {
     for (;;) {
-      await this.life.sleep(Math.min(HEARTBEAT_MS, this.#group.sessionTtlMs / 4));
+      await this.lifetimeCtx.sleep(Math.min(HEARTBEAT_MS, this.#group.sessionTtlMs / 4));
       const sentAt = nodeClock.now();
       try {
-        await this.life.for(this.#coordinator.heartbeat(this.#generation));
+        await this.lifetimeCtx.race(this.#coordinator.heartbeat(this.#generation));
         // Once a message has reported that it is not held, it must not become held again.
         if (this.isValid) this.#extend(sentAt);
       } catch (error) {
@@ -121,7 +121,8 @@ export class Assignment {
   async #consume(partitionCount: number, listener: FetchListener): Promise<void> {
     const { cluster, topic, replayTopic } = this.#group;
     if (this.partitions.length > 0) await this.#open(topic.name, this.partitions, listener);
-    const count = (name: string): Promise<number> => cluster.retry(this.life, () => countPartitions(cluster, name));
+    const count = (name: string): Promise<number> =>
+      cluster.retry(this.lifetimeCtx, () => countPartitions(cluster, name));
     // The owner of partition 0 also consumes replayed dead letters, as soon as their topic exists.
     let awaitsReplays = this.partitions.includes(0);
     do {
@@ -135,22 +136,22 @@ export class Assignment {
         if (!hasCode(error, "PERMISSION_DENIED")) throw error;
         awaitsReplays = false;
       }
-      await this.life.sleep(METADATA_POLL_MS);
+      await this.lifetimeCtx.sleep(METADATA_POLL_MS);
     } while ((await count(topic.name)) === partitionCount);
     this.#outcome.resolve();
   }
 
   async #open(topic: string, partitions: readonly number[], listener: FetchListener): Promise<void> {
     const { cluster } = this.#group;
-    const committed = await cluster.retry(this.life, () => this.#coordinator.committed(topic, partitions));
+    const committed = await cluster.retry(this.lifetimeCtx, () => this.#coordinator.committed(topic, partitions));
     const unread = partitions.filter((partition) => !committed.has(partition));
-    const first = await listOffsets(cluster, topic, EARLIEST, this.life, unread);
+    const first = await listOffsets(cluster, topic, EARLIEST, this.lifetimeCtx, unread);
     const readers = partitions.map(
       (partition) =>
         new PartitionReader(cluster.peer, topic, partition, committed.get(partition) ?? first[partition] ?? 0),
     );
     for (const reader of readers) this.windows.push(new Window(reader, this.#budget));
-    new Fetcher(cluster, topic, readers, this.life, listener).start();
+    new Fetcher(cluster, topic, readers, this.lifetimeCtx, listener).start();
   }
 
   async #sendCommit(): Promise<void> {

@@ -79,10 +79,10 @@ export class Client implements KafkaClient {
   async #close(): Promise<void> {
     const { cluster, consumers } = this.#context;
     const reason = clientClosed();
-    using wait = cluster.wait("close", { timeoutMs: CLOSE_TIMEOUT_MS });
+    using ctx = cluster.context("close", { timeoutMs: CLOSE_TIMEOUT_MS });
     try {
-      await wait.held(Promise.all([...consumers].map((consumer) => consumer.shutDown(reason))));
-      for (const producer of this.#producers.values()) while (!producer.isIdle) await wait.sleep(FLUSH_POLL_MS);
+      await ctx.raceKeepingAlive(Promise.all([...consumers].map((consumer) => consumer.shutDown(reason))));
+      for (const producer of this.#producers.values()) while (!producer.isIdle) await ctx.sleep(FLUSH_POLL_MS);
     } catch (error) {
       if (!hasCode(error, "TIMEOUT")) throw error;
     } finally {

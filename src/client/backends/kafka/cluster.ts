@@ -6,7 +6,7 @@ import { nodeRandom } from "../../../shared/node/random.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { messageOf } from "../../context/error-message.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { addressOf, type Broker, Connections } from "./connections.ts";
 import { fromProtocol } from "./errors.ts";
@@ -29,7 +29,7 @@ export class Cluster {
   readonly producing: Connections;
   readonly #closing = new AbortController();
   /** Ends when the client is closed. */
-  readonly lifetime: Wait = new Wait(nodeClock, { signal: this.#closing.signal });
+  readonly lifetimeCtx: OperationContext = new OperationContext(nodeClock, { signal: this.#closing.signal });
   readonly #options: ConnectionOptions;
   readonly #seeds: readonly Broker[];
   readonly #leaders = new Map<string, { readonly at: number; readonly leaders: Promise<Leaders> }>();
@@ -54,8 +54,8 @@ export class Cluster {
     return new Backoff(this.#random, 25);
   }
 
-  wait(what: string, options?: CallOptions): Wait {
-    return new Wait(nodeClock, { ...options, what }, this.lifetime);
+  context(what: string, options?: CallOptions): OperationContext {
+    return new OperationContext(nodeClock, { ...options, what }, this.lifetimeCtx);
   }
 
   errorOf(code: number, action: string, detail?: string | null): QuorateError {
@@ -68,16 +68,16 @@ export class Cluster {
   }
 
   /** Repeats an idempotent operation, with fresh metadata, while it fails with `UNAVAILABLE`. */
-  async retry<T>(wait: Wait, attempt: () => Promise<T>): Promise<T> {
+  async retry<T>(ctx: OperationContext, attempt: () => Promise<T>): Promise<T> {
     const backoff = this.backoff();
     const deadline = nodeClock.now() + RETRY_TIMEOUT_MS;
     for (;;) {
-      wait.check();
+      ctx.throwIfDone();
       try {
-        return await wait.for(attempt());
+        return await ctx.race(attempt());
       } catch (error) {
         if (!hasCode(error, "UNAVAILABLE") || nodeClock.now() > deadline) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
         this.#leaders.clear();
       }
     }

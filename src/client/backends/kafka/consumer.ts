@@ -6,7 +6,7 @@
 import type { QuorateError } from "../../../errors.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { BrokerConsumer } from "../../drivers/messages/consumer.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
 import { messagesLost } from "../../work/errors.ts";
@@ -33,7 +33,7 @@ export interface ConsumerSettings extends KafkaConsumerOptions {
   /** Whether `ack` waits for the offset commit. */
   readonly awaitsCommits: boolean;
   /** Creates the topic and the group if needed, and returns the number of partitions. */
-  prepare(wait: Wait): Promise<number>;
+  prepare(ctx: OperationContext): Promise<number>;
 }
 
 export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaConsumer<T> {
@@ -85,13 +85,13 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
   async #run(): Promise<void> {
     const { cluster, consumers, groupId, sessionTtlMs, topic, what } = this.#group;
     using coordinator = new Coordinator(cluster, groupId, sessionTtlMs);
-    using wait = cluster.wait(what, { signal: this.#leaving.signal });
+    using ctx = cluster.context(what, { signal: this.#leaving.signal });
     consumers.add(this);
     while (!this.closing) {
       try {
-        const partitions = await this.#settings.prepare(wait);
-        const joined = await cluster.retry(wait, () => coordinator.join(topic.name));
-        await this.#consume(new Assignment(this.#group, coordinator, joined), partitions, wait);
+        const partitions = await this.#settings.prepare(ctx);
+        const joined = await cluster.retry(ctx, () => coordinator.join(topic.name));
+        await this.#consume(new Assignment(this.#group, coordinator, joined), partitions, ctx);
       } catch (error) {
         if (!isRebalance(error) && !hasCode(error, "UNAVAILABLE", "SESSION_LOST", "OUTCOME_UNKNOWN")) this.fail(error);
       }
@@ -100,24 +100,24 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     consumers.delete(this);
   }
 
-  async #consume(assignment: Assignment, partitions: number, wait: Wait): Promise<void> {
+  async #consume(assignment: Assignment, partitions: number, ctx: OperationContext): Promise<void> {
     const { cluster, sessionTtlMs, what } = this.#group;
     const revoke = (reason: QuorateError): void => {
       this.#assignment = null;
       this.loseAll(reason);
     };
     this.#assignment = assignment;
-    assignment.life.onEnd(revoke);
+    assignment.lifetimeCtx.onEnd(revoke);
     try {
-      await wait.for(assignment.run(partitions, { onRecords: () => this.#fill(), onLost: (loss) => this.#lost(loss) }));
+      await ctx.race(assignment.run(partitions, { onRecords: () => this.#fill(), onLost: (loss) => this.#lost(loss) }));
       this.#assignment = null;
       const deadline = nodeClock.now() + Math.min(GRACE_MS, sessionTtlMs / 4);
-      while (this.held > 0 && nodeClock.now() < deadline) await wait.sleep(GRACE_POLL_MS);
+      while (this.held > 0 && nodeClock.now() < deadline) await ctx.sleep(GRACE_POLL_MS);
     } finally {
       revoke(revoked(what));
       // If this commit fails, the next owner repeats the messages since the previous one.
-      using last = cluster.wait(what, { timeoutMs: FINAL_COMMIT_MS });
-      await last.for(assignment.commit()).catch(() => undefined);
+      using last = cluster.context(what, { timeoutMs: FINAL_COMMIT_MS });
+      await last.race(assignment.commit()).catch(() => undefined);
       assignment.end(revoked(what));
     }
   }
@@ -196,9 +196,9 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
       return this.#deadLetter(taken, `not acknowledged after ${entry.attempts} attempts`);
     if (how.delayMs <= 0) return window.requeue(entry);
     // Unlike a single timer, a wait can be longer than 24 days.
-    const delay = new Wait(nodeClock, { timeoutMs: how.delayMs }, assignment.life);
-    delay.onEnd(() => {
-      delay[Symbol.dispose]();
+    const delayCtx = new OperationContext(nodeClock, { timeoutMs: how.delayMs }, assignment.lifetimeCtx);
+    delayCtx.onEnd(() => {
+      delayCtx[Symbol.dispose]();
       window.requeue(entry);
       this.#fill();
     });
@@ -216,7 +216,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     const { assignment, entry, original } = taken;
     const record = letterRecord({ original, reason, attempts: entry.attempts });
     try {
-      await assignment.life.for(this.#group.producer(this.#group.deadTopic).send(record));
+      await assignment.lifetimeCtx.race(this.#group.producer(this.#group.deadTopic).send(record));
     } catch (error) {
       // After an outage the member joins again and receives the message again. Other errors stop the consumer.
       assignment.fail(error);

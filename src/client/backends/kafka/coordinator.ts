@@ -92,10 +92,10 @@ export class Coordinator implements Disposable {
     if (this.#memberId === "" || this.#broker === null) return;
     // A pending join would block this member's own connection.
     const { control, peer } = this.#cluster;
-    using wait = this.#cluster.wait("leaving the group", { timeoutMs: LEAVE_TIMEOUT_MS });
+    using ctx = this.#cluster.context("leaving the group", { timeoutMs: LEAVE_TIMEOUT_MS });
     const left = control.send(this.#broker, peer.leaveGroupV3.api, this.#group, [{ memberId: this.#memberId }]);
     this[Symbol.dispose]();
-    await wait.for(left).catch(() => undefined);
+    await ctx.race(left).catch(() => undefined);
   }
 
   /** The committed offsets of those partitions that have one. */

@@ -2,7 +2,7 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
 import type { DeadLetterQueue } from "../../work/interfaces.ts";
 import type { TopicDeadLetter } from "../../work/topics/topic-dead-letters.ts";
@@ -37,14 +37,14 @@ export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
     this.#group = group;
   }
 
-  async count(wait: Wait): Promise<number> {
-    return (await this.#refresh(wait)).letters.size;
+  async count(ctx: OperationContext): Promise<number> {
+    return (await this.#refresh(ctx)).letters.size;
   }
 
   async *list(options?: CallOptions): AsyncGenerator<TopicDeadLetter<T>, void, undefined> {
-    using wait = this.#group.cluster.wait("deadLetters.list", checkOptions("deadLetters.list", options, is.CALL));
-    const { letters, start, end } = await this.#refresh(wait);
-    for await (const record of this.#scan(start, end, wait)) {
+    using ctx = this.#group.cluster.context("deadLetters.list", checkOptions("deadLetters.list", options, is.CALL));
+    const { letters, start, end } = await this.#refresh(ctx);
+    for await (const record of this.#scan(start, end, ctx)) {
       const offset = offsetOfKey(String(record.key));
       if (letters.get(offset)?.offset !== record.offset) continue;
       const { original, reason, attempts } = readLetter(record);
@@ -55,8 +55,8 @@ export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
   }
 
   replay(offset: string): Promise<boolean> {
-    return this.#remove("deadLetters.replay", offset, async (at, wait) => {
-      for await (const record of this.#scan(at, at + 1, wait)) {
+    return this.#remove("deadLetters.replay", offset, async (at, ctx) => {
+      for await (const record of this.#scan(at, at + 1, ctx)) {
         await this.#group.producer(this.#group.replayTopic).send({ ...record, timestamp: Date.now() });
         return true;
       }
@@ -68,14 +68,18 @@ export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
     return this.#remove("deadLetters.drop", offset);
   }
 
-  async #remove(call: string, offset: string, copy?: (at: number, wait: Wait) => Promise<boolean>): Promise<boolean> {
+  async #remove(
+    call: string,
+    offset: string,
+    copy?: (at: number, ctx: OperationContext) => Promise<boolean>,
+  ): Promise<boolean> {
     parseOffset(offset, call);
     if (this.#removing.has(offset)) return false;
     this.#removing.add(offset);
     try {
-      using wait = this.#group.cluster.wait(call);
-      const letter = (await this.#refresh(wait)).letters.get(offset);
-      if (letter === undefined || (await copy?.(letter.offset, wait)) === false) return false;
+      using ctx = this.#group.cluster.context(call);
+      const letter = (await this.#refresh(ctx)).letters.get(offset);
+      if (letter === undefined || (await copy?.(letter.offset, ctx)) === false) return false;
       const tombstone = { key: Buffer.from(letter.key), value: null, headers: NO_HEADERS, timestamp: Date.now() };
       await this.#group.producer(this.#group.deadTopic).send(tombstone);
       return true;
@@ -84,18 +88,18 @@ export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
     }
   }
 
-  async #refresh(wait: Wait): Promise<Index> {
+  async #refresh(ctx: OperationContext): Promise<Index> {
     const { cluster, deadTopic } = this.#group;
-    const id = await cluster.retry(wait, () => topicId(cluster, deadTopic.name));
+    const id = await cluster.retry(ctx, () => topicId(cluster, deadTopic.name));
     if (this.#index?.topicId !== id || Date.now() - this.#index.createdAt > INDEX_MAX_AGE_MS) {
       this.#index = { topicId: id, createdAt: Date.now(), letters: new Map(), start: 0, end: 0 };
     }
     const index = this.#index;
     if (id === null) return index;
-    const [start = 0] = await listOffsets(cluster, deadTopic.name, EARLIEST, wait);
-    const [end = 0] = await listOffsets(cluster, deadTopic.name, LATEST, wait);
+    const [start = 0] = await listOffsets(cluster, deadTopic.name, EARLIEST, ctx);
+    const [end = 0] = await listOffsets(cluster, deadTopic.name, LATEST, ctx);
     index.start = start;
-    for await (const record of this.#scan(Math.max(start, index.end), end, wait)) {
+    for await (const record of this.#scan(Math.max(start, index.end), end, ctx)) {
       // A concurrent refresh may be ahead.
       if (record.offset < index.end) continue;
       index.end = record.offset + 1;
@@ -107,7 +111,7 @@ export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
     return index;
   }
 
-  async *#scan(start: number, end: number, wait: Wait): AsyncGenerator<StoredRecord, void, undefined> {
+  async *#scan(start: number, end: number, ctx: OperationContext): AsyncGenerator<StoredRecord, void, undefined> {
     const { cluster } = this.#group;
     const topic = this.#group.deadTopic.name;
     const reader = new PartitionReader(cluster.peer, topic, 0, start);
@@ -122,7 +126,7 @@ export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
     };
     while (reader.position < end) {
       const record = reader.read();
-      if (record === undefined) await cluster.retry(wait, fetch);
+      if (record === undefined) await cluster.retry(ctx, fetch);
       else yield record;
     }
   }

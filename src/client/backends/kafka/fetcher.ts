@@ -1,6 +1,6 @@
 /** Keeps the readers of one topic supplied, with one fetch in flight per broker. Full readers are left out. */
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import type { TopicLoss } from "../../work/topics/topic-consumer.ts";
 import { EARLIEST, LATEST, listOffsets } from "./admin.ts";
 import { type Cluster, noLeader } from "./cluster.ts";
@@ -26,7 +26,7 @@ export class Fetcher {
   readonly #topic: string;
   /** Least recently served first: a broker returns an oversized batch only for the first partition that has data. */
   readonly #readers: Set<PartitionReader>;
-  readonly #life: Wait;
+  readonly #lifetimeCtx: OperationContext;
   readonly #listener: FetchListener;
   readonly #connections: Connections;
   readonly #shareBytes: number;
@@ -39,26 +39,26 @@ export class Fetcher {
     cluster: Cluster,
     topic: string,
     readers: readonly PartitionReader[],
-    life: Wait,
+    lifetimeCtx: OperationContext,
     listener: FetchListener,
   ) {
     this.#cluster = cluster;
     this.#topic = topic;
     this.#readers = new Set(readers);
-    this.#life = life;
+    this.#lifetimeCtx = lifetimeCtx;
     this.#listener = listener;
     this.#connections = cluster.connections();
     this.#shareBytes = Math.min(PARTITION_BYTES, Math.ceil(BUFFER_BYTES / readers.length));
   }
 
   start(): void {
-    this.#life.onEnd(() => this.#connections[Symbol.dispose]());
+    this.#lifetimeCtx.onEnd(() => this.#connections[Symbol.dispose]());
     for (const reader of this.#readers) reader.onConsumed = () => this.#schedule();
     this.#schedule();
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#life.over) return;
+    if (this.#isScheduled || this.#lifetimeCtx.isDone) return;
     this.#isScheduled = true;
     setImmediate(() => void this.#dispatch());
   }
@@ -88,7 +88,7 @@ export class Fetcher {
     const topic = this.#topic;
     if (leader === undefined) throw noLeader(topic);
     const request = { topic, partitions: readers, partitionMaxBytes: this.#shareBytes, maxWaitMs };
-    const response = await this.#life.for(fetchRecords(this.#cluster, this.#connections, leader, request));
+    const response = await this.#lifetimeCtx.race(fetchRecords(this.#cluster, this.#connections, leader, request));
     const byPartition = new Map(response.map((fetched) => [fetched.partition, fetched]));
     let failure: unknown = null;
     for (const reader of readers) {
@@ -114,7 +114,7 @@ export class Fetcher {
   async #reset(reader: PartitionReader): Promise<void> {
     const { partition, fetchOffset } = reader;
     const offsetAt = async (time: number): Promise<number> =>
-      (await listOffsets(this.#cluster, this.#topic, time, this.#life, [partition]))[partition] ?? 0;
+      (await listOffsets(this.#cluster, this.#topic, time, this.#lifetimeCtx, [partition]))[partition] ?? 0;
     const first = await offsetAt(EARLIEST);
     if (fetchOffset < first) {
       this.#listener.onLost({ partition, count: first - fetchOffset, offset: formatOffset(partition, first - 1) });
@@ -123,9 +123,9 @@ export class Fetcher {
   }
 
   async #recover(error: unknown): Promise<undefined> {
-    if (this.#life.over) return;
+    if (this.#lifetimeCtx.isDone) return;
     if (!hasCode(error, "UNAVAILABLE")) this.#listener.onError(error);
-    await this.#life.sleep(RETRY_MS).catch(() => undefined);
+    await this.#lifetimeCtx.sleep(RETRY_MS).catch(() => undefined);
     this.#cluster.forget(this.#topic);
   }
 }

@@ -1,6 +1,6 @@
 /** Reads and changes a group's committed offsets from outside the group. */
 import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import type { TopicFrom } from "../../work/topics/offset.ts";
 import { EARLIEST, LATEST, listOffsets } from "./admin.ts";
@@ -21,12 +21,12 @@ export function checkPosition(from: TopicFrom, call: string): void {
 
 export class GroupOffsets implements AsyncDisposable {
   readonly #group: GroupContext;
-  readonly #wait: Wait;
+  readonly #ctx: OperationContext;
   readonly #coordinator: Coordinator;
 
-  constructor(group: GroupContext, wait: Wait) {
+  constructor(group: GroupContext, ctx: OperationContext) {
     this.#group = group;
-    this.#wait = wait;
+    this.#ctx = ctx;
     this.#coordinator = new Coordinator(group.cluster, group.groupId, group.sessionTtlMs);
   }
 
@@ -47,11 +47,11 @@ export class GroupOffsets implements AsyncDisposable {
 
   async seek(to: TopicFrom): Promise<void> {
     const positions = await this.#resolve(to);
-    await this.#wait.write("group.seek", () => this.#commit(positions));
+    await this.#ctx.raceWrite("group.seek", () => this.#commit(positions));
   }
 
   delete(partitions: number): Promise<void> {
-    return this.#group.cluster.retry(this.#wait, () =>
+    return this.#group.cluster.retry(this.#ctx, () =>
       this.#coordinator.deleteOffsets(this.#group.topic.name, partitions),
     );
   }
@@ -64,7 +64,7 @@ export class GroupOffsets implements AsyncDisposable {
   /** Only members may commit for an active group. In that case this joins and takes all partitions until disposal. */
   #commit(positions: readonly Position[], isNeeded?: () => Promise<boolean>): Promise<void> {
     let isActive = false;
-    return this.#group.cluster.retry(this.#wait, async () => {
+    return this.#group.cluster.retry(this.#ctx, async () => {
       try {
         const generation = isActive ? await this.#takeOver() : NOT_A_MEMBER;
         if ((await isNeeded?.()) !== false) await this.#coordinator.commit(generation, positions);
@@ -103,11 +103,11 @@ export class GroupOffsets implements AsyncDisposable {
   }
 
   #list(timestamp: number): Promise<readonly number[]> {
-    return listOffsets(this.#group.cluster, this.#group.topic.name, timestamp, this.#wait);
+    return listOffsets(this.#group.cluster, this.#group.topic.name, timestamp, this.#ctx);
   }
 
   #committed(partitions: number): Promise<Map<number, number>> {
-    return this.#group.cluster.retry(this.#wait, () =>
+    return this.#group.cluster.retry(this.#ctx, () =>
       this.#coordinator.committed(this.#group.topic.name, indexes(partitions)),
     );
   }

@@ -1,7 +1,7 @@
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { BROKER_CONSUMER, BROKER_PROCESS, topicPosition } from "../../drivers/messages/option-rules.ts";
 import { startProcessor } from "../../drivers/messages/process.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
@@ -54,58 +54,58 @@ export class Group<T> implements KafkaGroup<T> {
   }
 
   async create(options?: CallOptions): Promise<void> {
-    using wait = this.#wait("group.create", options);
-    await using offsets = new GroupOffsets(this.#context, wait);
-    await offsets.create(this.#from, await this.#ensureTopic(wait));
+    using ctx = this.#callContext("group.create", options);
+    await using offsets = new GroupOffsets(this.#context, ctx);
+    await offsets.create(this.#from, await this.#ensureTopic(ctx));
   }
 
   async lag(options?: CallOptions): Promise<TopicLag> {
-    using wait = this.#wait("group.lag", options);
-    await using offsets = new GroupOffsets(this.#context, wait);
-    const count = await this.#countPartitions(wait);
+    using ctx = this.#callContext("group.lag", options);
+    await using offsets = new GroupOffsets(this.#context, ctx);
+    const count = await this.#countPartitions(ctx);
     const { partitions: length = DEFAULT_PARTITIONS } = this.#context.topic;
     const partitions = count === 0 ? Array.from({ length }, () => 0) : await offsets.lag(count);
     const messages = partitions.reduce((sum, lag) => sum + lag, 0);
-    return { messages, partitions, dead: await this.deadLetters.count(wait) };
+    return { messages, partitions, dead: await this.deadLetters.count(ctx) };
   }
 
   async seek(to: TopicFrom, options?: CallOptions): Promise<void> {
     to = topicPosition(to, "group.seek", "to");
     checkPosition(to, "group.seek");
-    using wait = this.#wait("group.seek", options);
-    await this.#prepare(wait);
-    await using offsets = new GroupOffsets(this.#context, wait);
+    using ctx = this.#callContext("group.seek", options);
+    await this.#prepare(ctx);
+    await using offsets = new GroupOffsets(this.#context, ctx);
     await offsets.seek(to);
   }
 
   async drop(options?: CallOptions): Promise<void> {
     const { cluster, deadTopic, replayTopic } = this.#context;
-    using wait = this.#wait("group.drop", options);
-    await using offsets = new GroupOffsets(this.#context, wait);
-    const count = await this.#countPartitions(wait);
+    using ctx = this.#callContext("group.drop", options);
+    await using offsets = new GroupOffsets(this.#context, ctx);
+    const count = await this.#countPartitions(ctx);
     if (count > 0) await offsets.delete(count);
-    for (const { name } of [deadTopic, replayTopic]) await cluster.retry(wait, () => deleteTopic(cluster, name));
+    for (const { name } of [deadTopic, replayTopic]) await cluster.retry(ctx, () => deleteTopic(cluster, name));
   }
 
-  readonly #prepare = async (wait: Wait): Promise<number> => {
-    const partitions = await this.#ensureTopic(wait);
+  readonly #prepare = async (ctx: OperationContext): Promise<number> => {
+    const partitions = await this.#ensureTopic(ctx);
     if (this.#from === "earliest") return partitions;
-    await using offsets = new GroupOffsets(this.#context, wait);
+    await using offsets = new GroupOffsets(this.#context, ctx);
     await offsets.create(this.#from, partitions);
     return partitions;
   };
 
-  #ensureTopic(wait: Wait): Promise<number> {
+  #ensureTopic(ctx: OperationContext): Promise<number> {
     const { cluster, topic } = this.#context;
-    return cluster.retry(wait, () => ensureTopic(cluster, topic));
+    return cluster.retry(ctx, () => ensureTopic(cluster, topic));
   }
 
-  #countPartitions(wait: Wait): Promise<number> {
+  #countPartitions(ctx: OperationContext): Promise<number> {
     const { cluster, topic } = this.#context;
-    return cluster.retry(wait, () => locateTopic(cluster, topic));
+    return cluster.retry(ctx, () => locateTopic(cluster, topic));
   }
 
-  #wait(call: string, options: CallOptions | undefined): Wait {
-    return this.#context.cluster.wait(call, checkOptions(call, options, is.CALL));
+  #callContext(call: string, options: CallOptions | undefined): OperationContext {
+    return this.#context.cluster.context(call, checkOptions(call, options, is.CALL));
   }
 }

@@ -48,9 +48,9 @@ export async function connect(url: string | URL, given?: KafkaOptions): Promise<
     ...((parsed.scheme === "kafkas" || options.tls !== undefined) && tlsOf(options.tls ?? {})),
   };
   const cluster = new Cluster(await loadKafka(), parsed.hosts, settings);
-  return await connectWithin(`Kafka at ${parsed.redacted}`, options, async (wait) => {
+  return await connectWithin(`Kafka at ${parsed.redacted}`, options, async (ctx) => {
     try {
-      await wait.for(cluster.probe());
+      await ctx.race(cluster.probe());
       return new Client(cluster, options.sessionTtlMs ?? DEFAULT_TTL_MS);
     } catch (error) {
       cluster.close(clientClosed());

@@ -38,7 +38,7 @@ export class Producer {
     this.#cluster = cluster;
     this.#spec = { ...spec };
     this.#backoff = cluster.backoff();
-    cluster.lifetime.onEnd((reason) => this.#expire(Infinity, reason, this.#writers));
+    cluster.lifetimeCtx.onEnd((reason) => this.#expire(Infinity, reason, this.#writers));
   }
 
   get isIdle(): boolean {
@@ -47,8 +47,8 @@ export class Producer {
 
   /** Publishes the records in order. A record that is cancelled before it is sent is never stored. */
   async sendAll(records: readonly KafkaRecord[], options: CallOptions): Promise<Published[]> {
-    using wait = this.#cluster.wait(`publishing to ${this.#spec.name}`, options);
-    wait.check();
+    using ctx = this.#cluster.context(`publishing to ${this.#spec.name}`, options);
+    ctx.throwIfDone();
     if (records.length === 0) return [];
     const deadline = nodeClock.now() + Math.max(options.timeoutMs ?? 0, RETRY_TIMEOUT_MS);
     const { promise, resolve: complete, reject } = Promise.withResolvers<Published[]>();
@@ -72,9 +72,9 @@ export class Producer {
     for (const outgoing of own) this.#unrouted.push(outgoing);
     this.#schedule();
     try {
-      return await wait.for(promise);
+      return await ctx.race(promise);
     } catch (error) {
-      if (!wait.over && !hasCode(error, "UNAVAILABLE")) throw error;
+      if (!ctx.isDone && !hasCode(error, "UNAVAILABLE")) throw error;
       for (const outgoing of own) if (outgoing.state === "queued") outgoing.state = "cancelled";
       throw own.some(({ state }) => state === "sent") ? unconfirmed(error) : error;
     }
@@ -82,7 +82,7 @@ export class Producer {
 
   send(record: KafkaRecord): Promise<Published> {
     return new Promise((resolve, reject) => {
-      this.#cluster.lifetime.check();
+      this.#cluster.lifetimeCtx.throwIfDone();
       const deadline = nodeClock.now() + RETRY_TIMEOUT_MS;
       this.#unrouted.push({ record, size: sizeOf(record), deadline, state: "queued", index: 0, resolve, reject });
       this.#schedule();
@@ -217,7 +217,7 @@ export class Producer {
 
   async #pause(): Promise<void> {
     // If the client closes, every record has already been rejected.
-    await this.#cluster.lifetime.sleep(this.#backoff.next()).catch(() => undefined);
+    await this.#cluster.lifetimeCtx.sleep(this.#backoff.next()).catch(() => undefined);
     this.#cluster.forget(this.#spec.name);
   }
 

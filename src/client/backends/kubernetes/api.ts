@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { HttpClient, HttpFailure, type HttpRequest, type HttpResponse } from "../../../shared/node/http-client.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
 import { closedSharing } from "../../session/errors.ts";
 import type { ClusterConfig } from "./config.ts";
@@ -95,8 +95,8 @@ export class Api {
     request: Omit<HttpRequest, "url">,
   ): Promise<HttpResponse<AsyncIterable<string>>> {
     for (let isRetry = false; ; isRetry = true) {
-      using wait = new Wait(nodeClock, { timeoutMs: CREDENTIALS_TIMEOUT_MS });
-      const credentials = await wait.for(this.#credentials.get()).catch((error: Error) => {
+      using ctx = new OperationContext(nodeClock, { timeoutMs: CREDENTIALS_TIMEOUT_MS });
+      const credentials = await ctx.race(this.#credentials.get()).catch((error: Error) => {
         if (hasCode(error, "TIMEOUT")) throw unavailable(`the exec plugin of ${this.#config.source} did not finish`);
         // A plugin that has worked before can fail while its identity provider is unreachable.
         throw this.#wasAuthorized ? unavailable(error.message, error) : error;

@@ -26,9 +26,9 @@ export class KubernetesBackend implements Backend {
     const resource = new LeaseResource(this.#context, "election", name);
     return {
       ...this.#driver(resource),
-      leader: async (wait) => leaderOf(await resource.read(wait)),
-      async *watch(wait) {
-        for await (const state of resource.follow(wait)) yield leaderOf(state);
+      leader: async (ctx) => leaderOf(await resource.read(ctx)),
+      async *watch(ctx) {
+        for await (const state of resource.follow(ctx)) yield leaderOf(state);
       },
     };
   }

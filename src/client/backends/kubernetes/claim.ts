@@ -3,7 +3,7 @@ import { hostname } from "node:os";
 import { InvariantViolation } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { isRetryable, type Wait } from "../../context/operation-context.ts";
+import { isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import type { ClaimRequest, Grant, LeaderClaim } from "../../drivers/driver.ts";
 import {
   type HolderRecord,
@@ -42,26 +42,26 @@ export class LeaseClaim implements LeaderClaim {
     this.#identity = `${/^[!-~]{1,80}$/.test(request.value) ? request.value : hostname()}_${request.id}`;
   }
 
-  async acquire(wait: Wait): Promise<Grant | null> {
+  async acquire(ctx: OperationContext): Promise<Grant | null> {
     this.#checkSize(this.#request.value);
     // A get comes first, because the list that starts a watch may have to wait for the server's cache.
     for (;;) {
-      const state = await this.#resource.read(wait);
-      if (!this.#isAvailable(state)) return this.#request.blocking ? await this.#takeWhenFree(wait) : null;
-      const grant = await this.#take(state.lease, wait);
+      const state = await this.#resource.read(ctx);
+      if (!this.#isAvailable(state)) return this.#request.blocking ? await this.#takeWhenFree(ctx) : null;
+      const grant = await this.#take(state.lease, ctx);
       if (grant !== null) return grant;
     }
   }
 
-  async proclaim(value: string, wait: Wait): Promise<boolean> {
+  async proclaim(value: string, ctx: OperationContext): Promise<boolean> {
     this.#checkSize(value);
-    return await this.#renew(wait, value);
+    return await this.#renew(ctx, value);
   }
 
-  async release(wait: Wait): Promise<void> {
+  async release(ctx: OperationContext): Promise<void> {
     if (this.#written === null && this.#unconfirmed === null) return;
-    let lease = this.#written ?? (await this.#resource.read(wait)).lease;
-    while (!(await this.#leave(lease, wait))) ({ lease } = await this.#resource.read(wait));
+    let lease = this.#written ?? (await this.#resource.read(ctx)).lease;
+    while (!(await this.#leave(lease, ctx))) ({ lease } = await this.#resource.read(ctx));
   }
 
   /** The holder is this claim if the response to its write was lost. */
@@ -69,16 +69,16 @@ export class LeaseClaim implements LeaderClaim {
     return holder === null || holder.record.holderIdentity === this.#identity;
   }
 
-  async #takeWhenFree(wait: Wait): Promise<Grant> {
-    for await (const state of this.#resource.follow(wait)) {
-      const grant = this.#isAvailable(state) ? await this.#take(state.lease, wait) : null;
+  async #takeWhenFree(ctx: OperationContext): Promise<Grant> {
+    for await (const state of this.#resource.follow(ctx)) {
+      const grant = this.#isAvailable(state) ? await this.#take(state.lease, ctx) : null;
       if (grant !== null) return grant;
     }
     throw new InvariantViolation("following a Lease ends only with an error");
   }
 
-  async #take(lease: LeaseObject, wait: Wait): Promise<Grant | null> {
-    wait.check();
+  async #take(lease: LeaseObject, ctx: OperationContext): Promise<Grant | null> {
+    ctx.throwIfDone();
     const { primitive } = this.#resource;
     const sentAt = nodeClock.now();
     const time = microTime(this.#clockOffset + sentAt);
@@ -92,7 +92,7 @@ export class LeaseClaim implements LeaderClaim {
     // Observers have already seen the token of a write whose response was lost.
     const fence = this.#ownRecord(lease) === null ? undefined : holderOf(lease, primitive)?.fence;
     try {
-      // Not aborted with `wait`: release needs the outcome.
+      // Not aborted with `ctx`: release needs the outcome.
       this.#written = await this.#resource.write(withHolder(lease, primitive, record, fence));
     } catch (error) {
       if (isRetryable(error)) this.#unconfirmed = lease;
@@ -100,21 +100,21 @@ export class LeaseClaim implements LeaderClaim {
     }
     if (this.#written === null) return null;
     this.#fence = fence ?? versionOf(this.#written);
-    const renew = (renewal: Wait): Promise<boolean> => this.#renew(renewal);
+    const renew = (renewalCtx: OperationContext): Promise<boolean> => this.#renew(renewalCtx);
     return {
       fence: this.#fence,
       lease: { ttlMs: this.#durationSeconds * 1_000, sentAt, marginMs: CLIENT_GO_MARGIN_MS, renew },
     };
   }
 
-  async #renew(wait: Wait, value?: string): Promise<boolean> {
-    for (let lease = this.#written; lease !== null; { lease } = await this.#resource.read(wait)) {
+  async #renew(ctx: OperationContext, value?: string): Promise<boolean> {
+    for (let lease = this.#written; lease !== null; { lease } = await this.#resource.read(ctx)) {
       const own = this.#ownRecord(lease);
       if (own === null) break;
       const record = { ...own, renewTime: microTime(this.#clockOffset + nodeClock.now()), value: value ?? own.value };
       const written = await this.#resource.write(
         withHolder(lease, this.#resource.primitive, record, this.#fence),
-        wait.signal,
+        ctx.signal,
       );
       if (written !== null) {
         this.#written = written;
@@ -125,7 +125,7 @@ export class LeaseClaim implements LeaderClaim {
   }
 
   /** Returns false if `lease` is outdated. */
-  async #leave(lease: LeaseObject, { signal }: Wait): Promise<boolean> {
+  async #leave(lease: LeaseObject, { signal }: OperationContext): Promise<boolean> {
     const resource = this.#resource;
     if (this.#ownRecord(lease) !== null) {
       const released = withHolder(lease, resource.primitive, null);

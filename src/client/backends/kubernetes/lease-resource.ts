@@ -1,7 +1,7 @@
 /** Reads, watches and conditional writes of the Lease behind one lock or election. */
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import type { Api } from "./api.ts";
 import type { ExpiryTracker } from "./expiry.ts";
 import {
@@ -55,12 +55,10 @@ export class LeaseResource {
     this.#path = `${this.#collection}/${this.#name}`;
   }
 
-  async read(wait: Wait): Promise<LeaseState> {
+  async read(ctx: OperationContext): Promise<LeaseState> {
     const sentAt = nodeClock.now();
     try {
-      const { object, date } = await wait.for(
-        this.#api.request<LeaseObject>("GET", this.#path, undefined, wait.signal),
-      );
+      const { object, date } = await ctx.race(this.#api.request<LeaseObject>("GET", this.#path, undefined, ctx.signal));
       return this.#stateOf(object, date, sentAt);
     } catch (error) {
       if (hasCode(error, "KEY_NOT_FOUND")) return this.#stateOf(undefined);
@@ -69,15 +67,15 @@ export class LeaseResource {
   }
 
   /** Yields the current state, and again after each change and when the holder expires. Never returns. */
-  async *follow(wait: Wait): AsyncGenerator<LeaseState> {
+  async *follow(ctx: OperationContext): AsyncGenerator<LeaseState> {
     // The version of a list is recent enough to watch from. That of an idle Lease may not be.
     const query = `${this.#collection}?fieldSelector=metadata.name%3D${this.#name}`;
     for (;;) {
       const sentAt = nodeClock.now();
-      const { object, date } = await wait.for(this.#api.request<LeaseList>("GET", query, undefined, wait.signal));
+      const { object, date } = await ctx.race(this.#api.request<LeaseList>("GET", query, undefined, ctx.signal));
       const state = this.#stateOf(object.items[0], date, sentAt);
       yield state;
-      yield* this.#changes(`${query}&resourceVersion=${object.metadata.resourceVersion}`, state, wait);
+      yield* this.#changes(`${query}&resourceVersion=${object.metadata.resourceVersion}`, state, ctx);
     }
   }
 
@@ -116,19 +114,23 @@ export class LeaseResource {
   }
 
   /** Ends with the watch, or when the holder is due to expire: only a read can tell that from a stalled watch. */
-  async *#changes(query: string, initial: LeaseState, wait: Wait): AsyncGenerator<LeaseState> {
+  async *#changes(query: string, initial: LeaseState, ctx: OperationContext): AsyncGenerator<LeaseState> {
     const stop = new AbortController();
     const events = this.#api.watch<LeaseObject>(query, stop.signal);
     try {
       for (let state = initial; ; ) {
-        using untilExpiry = new Wait(nodeClock, { timeoutMs: Math.max(0, state.expiresAt - nodeClock.now()) }, wait);
-        const next = await untilExpiry.for(events.next());
-        if (next.done === true || next.value.type === "ERROR") return await wait.sleep(REWATCH_DELAY_MS);
+        using expiryCtx = new OperationContext(
+          nodeClock,
+          { timeoutMs: Math.max(0, state.expiresAt - nodeClock.now()) },
+          ctx,
+        );
+        const next = await expiryCtx.race(events.next());
+        if (next.done === true || next.value.type === "ERROR") return await ctx.sleep(REWATCH_DELAY_MS);
         state = this.#stateOf(next.value.type === "DELETED" ? undefined : next.value.object);
         yield state;
       }
     } catch (error) {
-      if (wait.over || !hasCode(error, "TIMEOUT")) throw error;
+      if (ctx.isDone || !hasCode(error, "TIMEOUT")) throw error;
     } finally {
       stop.abort();
       void events.return(undefined).catch(() => undefined);

@@ -7,7 +7,7 @@ import { nodeRandom } from "../../../shared/node/random.ts";
 import { type RetryPolicy, retryDelayMs } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { messageOf } from "../../context/error-message.ts";
-import { hasCode, onceIfZero, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import type { Connection } from "./connection.ts";
 import type { Dialer } from "./dialer.ts";
@@ -27,7 +27,7 @@ export class Broker {
   readonly beforeClose: Set<() => Promise<unknown>> = new Set();
   readonly #dialer: Dialer;
   readonly #end = new AbortController();
-  readonly #lifetime = new Wait(nodeClock, { signal: this.#end.signal });
+  readonly #lifetimeCtx = new OperationContext(nodeClock, { signal: this.#end.signal });
   readonly #random = nodeRandom();
   readonly #connections = new Map<Role, Connection>();
   readonly #dialing = new Map<Role, Promise<Connection>>();
@@ -45,14 +45,14 @@ export class Broker {
   }
 
   /** The wait of a new call by the application. @throws QuorateError `CLOSED` */
-  call(what: string, options?: CallOptions): Wait {
+  callContext(what: string, options?: CallOptions): OperationContext {
     if (this.isClosing) throw clientClosed();
-    return this.wait(what, options);
+    return this.context(what, options);
   }
 
   /** A wait that ends when the client has disconnected. */
-  wait(what: string, options?: CallOptions): Wait {
-    return new Wait(nodeClock, onceIfZero({ ...options, what }), this.#lifetime);
+  context(what: string, options?: CallOptions): OperationContext {
+    return new OperationContext(nodeClock, tryOnceIfZeroTimeout({ ...options, what }), this.#lifetimeCtx);
   }
 
   async connection(role: Role = "consume"): Promise<Connection> {
@@ -64,21 +64,21 @@ export class Broker {
   }
 
   /** Repeats an idempotent request during an outage, until the caller's timeout or else `requestTimeoutMs`. */
-  async request<T>(what: string, caller: Wait, attempt: () => Promise<T>): Promise<T> {
-    const timeoutMs = caller.call().timeoutMs === undefined ? this.requestTimeoutMs : Infinity;
-    using wait = new Wait(nodeClock, { timeoutMs }, caller);
+  async request<T>(what: string, callerCtx: OperationContext, attempt: () => Promise<T>): Promise<T> {
+    const timeoutMs = callerCtx.callOptions().timeoutMs === undefined ? this.requestTimeoutMs : Infinity;
+    using ctx = new OperationContext(nodeClock, { timeoutMs }, callerCtx);
     let failure: unknown;
-    for (let failures = 0; !wait.over; failures++) {
+    for (let failures = 0; !ctx.isDone; failures++) {
       try {
-        if (failures > 0) await wait.sleep(retryDelayMs(BACKOFF, failures, this.#random));
-        return await wait.for(attempt());
+        if (failures > 0) await ctx.sleep(retryDelayMs(BACKOFF, failures, this.#random));
+        return await ctx.race(attempt());
       } catch (error) {
-        if (wait.over) break;
+        if (ctx.isDone) break;
         failure = requestError(what, error);
         if (!hasCode(failure, "UNAVAILABLE")) throw failure;
       }
     }
-    caller.check();
+    callerCtx.throwIfDone();
     const remedy = "check that a majority of its nodes is running";
     throw failure ?? unavailable(`${what}: no response from ${this.#dialer.target} in ${timeoutMs} ms; ${remedy}`);
   }
@@ -89,16 +89,18 @@ export class Broker {
   }
 
   async #close(): Promise<void> {
-    using wait = new Wait(nodeClock, { timeoutMs: CLOSE_TIMEOUT_MS });
-    await wait.held(Promise.allSettled([...this.beforeClose].map((finish) => finish()))).catch(() => undefined);
+    using ctx = new OperationContext(nodeClock, { timeoutMs: CLOSE_TIMEOUT_MS });
+    await ctx
+      .raceKeepingAlive(Promise.allSettled([...this.beforeClose].map((finish) => finish())))
+      .catch(() => undefined);
     this.#end.abort(clientClosed());
     await Promise.allSettled(this.#dialing.values());
-    await Promise.all([...this.#connections.values()].map((connection) => connection.close(wait)));
+    await Promise.all([...this.#connections.values()].map((connection) => connection.close(ctx)));
   }
 
   async #dial(role: Role): Promise<Connection> {
     try {
-      const connection = await this.#dialer.dial(this.#lifetime);
+      const connection = await this.#dialer.dial(this.#lifetimeCtx);
       this.#connections.set(role, connection);
       return connection;
     } catch (error) {

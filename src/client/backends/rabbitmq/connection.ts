@@ -1,7 +1,7 @@
 import { Socket } from "node:net";
 import type { Channel, ChannelModel, ConfirmChannel } from "amqplib";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 
 /** One AMQP connection. `Broker` replaces it once it has closed. */
 export class Connection {
@@ -50,8 +50,8 @@ export class Connection {
     }
   }
 
-  async close(wait: Wait): Promise<void> {
-    if (this.isOpen) await wait.for(this.#model.close()).catch(() => undefined);
+  async close(ctx: OperationContext): Promise<void> {
+    if (this.isOpen) await ctx.race(this.#model.close()).catch(() => undefined);
     this.destroy();
   }
 

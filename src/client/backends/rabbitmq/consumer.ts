@@ -76,7 +76,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
 
   async #run(): Promise<void> {
     const { broker, topology, what } = this.#context;
-    using wait = broker.call(what);
+    using ctx = broker.callContext(what);
     while (!this.closing) {
       try {
         await this.#consume();
@@ -88,7 +88,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
       this.loseAll();
       if (this.closing) return;
       topology.invalidate();
-      await wait.sleep(RESUBSCRIBE_MS * (1 + Math.random()));
+      await ctx.sleep(RESUBSCRIBE_MS * (1 + Math.random()));
     }
   }
 
@@ -158,7 +158,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   /** Closing does not wait out an outage: the broker redelivers whatever is left. */
   async #whileConnected(work: Promise<void>): Promise<void> {
     const { broker, what } = this.#context;
-    using wait = broker.wait(what, { timeoutMs: broker.requestTimeoutMs });
-    await wait.for(Promise.race([work, this.#subscription?.ended])).catch(() => undefined);
+    using ctx = broker.context(what, { timeoutMs: broker.requestTimeoutMs });
+    await ctx.race(Promise.race([work, this.#subscription?.ended])).catch(() => undefined);
   }
 }

@@ -3,7 +3,7 @@
  * none. They are invisible meanwhile, so scans exclude each other: between clients, an exclusive queue is the lock.
  */
 import type { Channel, Message } from "amqplib";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { Broker } from "./broker.ts";
 import { type Connection, closeChannel } from "./connection.ts";
 import { requestError } from "./errors.ts";
@@ -33,19 +33,19 @@ export class DeadLetterScanner {
   }
 
   /** Returns whether the visitor ended the scan. */
-  scan(wait: Wait, visit: Visitor): Promise<boolean> {
-    const scanning = this.#previous.then(() => this.#scanLocked(wait, visit));
+  scan(ctx: OperationContext, visit: Visitor): Promise<boolean> {
+    const scanning = this.#previous.then(() => this.#scanLocked(ctx, visit));
     this.#previous = scanning.catch(() => undefined);
-    return wait.for(scanning);
+    return ctx.race(scanning);
   }
 
-  async #scanLocked(wait: Wait, visit: Visitor): Promise<boolean> {
+  async #scanLocked(ctx: OperationContext, visit: Visitor): Promise<boolean> {
     const { dead, lock } = this.#layout;
-    if ((await this.#broker.request(this.what, wait, () => this.#topology.count(dead))) === null) return false;
+    if ((await this.#broker.request(this.what, ctx, () => this.#topology.count(dead))) === null) return false;
     let locking: Promise<Connection> | undefined;
     try {
-      const connection = await this.#broker.request(this.what, wait, () => (locking = this.#lock()));
-      return await this.#read(await connection.channel(), wait, visit);
+      const connection = await this.#broker.request(this.what, ctx, () => (locking = this.#lock()));
+      return await this.#read(await connection.channel(), ctx, visit);
     } catch (error) {
       throw requestError(this.what, error);
     } finally {
@@ -61,21 +61,21 @@ export class DeadLetterScanner {
     return connection;
   }
 
-  async #read(channel: Channel, wait: Wait, visit: Visitor): Promise<boolean> {
+  async #read(channel: Channel, ctx: OperationContext, visit: Visitor): Promise<boolean> {
     const { dead } = this.#layout;
-    const count = async (): Promise<number> => (await wait.for(channel.checkQueue(dead))).messageCount;
+    const count = async (): Promise<number> => (await ctx.race(channel.checkQueue(dead))).messageCount;
     try {
       const total = await count();
       let verdict: Verdict = "next";
       for (let read = 0; read < total && verdict === "next"; read++) {
-        const raw = await wait.for(channel.get(dead));
+        const raw = await ctx.race(channel.get(dead));
         if (raw === false) break;
         verdict = await visit(raw);
         if (verdict === "remove") channel.ack(raw);
       }
       channel.nackAll(true);
       const left = verdict === "remove" ? total - 1 : total;
-      for (let poll = 0; poll < RETURN_POLLS && (await count()) < left; poll++) await wait.sleep(RETURN_POLL_MS);
+      for (let poll = 0; poll < RETURN_POLLS && (await count()) < left; poll++) await ctx.sleep(RETURN_POLL_MS);
       return verdict !== "next";
     } finally {
       await closeChannel(channel);

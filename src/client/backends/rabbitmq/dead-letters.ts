@@ -47,10 +47,10 @@ export class RabbitDeadLetters<T> implements DeadLetterQueue<QueueDeadLetter<T>>
     options: CallOptions,
   ): Promise<{ letters: QueueDeadLetter<T>[]; hasMore: boolean }> {
     const { broker, scanner } = this.#context;
-    using wait = broker.call(scanner.what, options);
+    using ctx = broker.callContext(scanner.what, options);
     const letters: QueueDeadLetter<T>[] = [];
     let size = 0;
-    const hasMore = await scanner.scan(wait, (raw) => {
+    const hasMore = await scanner.scan(ctx, (raw) => {
       const letter = letterOf(raw);
       if (listed.has(letter.token)) return "next";
       const decoded = decodeBody(this.#codec, raw.content);
@@ -65,14 +65,14 @@ export class RabbitDeadLetters<T> implements DeadLetterQueue<QueueDeadLetter<T>>
     const call = `deadLetters.${action}`;
     is.text(token, call, "token");
     const { broker, scanner, publisher, layout } = this.#context;
-    using wait = broker.call(scanner.what);
+    using ctx = broker.callContext(scanner.what);
     let isRemoving = false;
     try {
-      return await scanner.scan(wait, async (raw) => {
+      return await scanner.scan(ctx, async (raw) => {
         if (letterOf(raw).token !== token) return "next";
         if (action === "replay") {
           const properties = requeuedProperties(raw, 0);
-          await publisher.publish(single(layout.toMain, raw.content, properties), wait);
+          await publisher.publish(single(layout.toMain, raw.content, properties), ctx);
         }
         isRemoving = true;
         return "remove" as const;

@@ -7,7 +7,7 @@ import { loadPeer } from "../../../shared/node/peer-dependency.ts";
 import { grpcSettings } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import { messageOf } from "../../context/error-message.ts";
-import { type Ending, hasCode, Wait } from "../../context/operation-context.ts";
+import { type EndSignal, hasCode, OperationContext } from "../../context/operation-context.ts";
 import { DEFAULT_CONNECT_TIMEOUT_MS } from "../../drivers/connect.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { type ParsedUrl, parseUrl, type UrlHost, type UrlSyntax } from "../../drivers/url.ts";
@@ -53,7 +53,7 @@ export class Dialer {
   }
 
   /** Tries each host once, starting with the last that worked. */
-  async dial(until: Ending): Promise<Connection> {
+  async dial(until: EndSignal): Promise<Connection> {
     const amqp = await loadPeer<typeof Amqp>("amqplib");
     const failures: unknown[] = [];
     for (const host of this.#hosts.slice()) {
@@ -68,17 +68,17 @@ export class Dialer {
     throw unavailable(failures.map(messageOf).join("; "), failures[0]);
   }
 
-  async #open(amqp: typeof Amqp, { host, port, address }: UrlHost, until: Ending): Promise<Connection> {
-    using wait = new Wait(nodeClock, { timeoutMs: this.#hostTimeoutMs }, until);
+  async #open(amqp: typeof Amqp, { host, port, address }: UrlHost, until: EndSignal): Promise<Connection> {
+    using ctx = new OperationContext(nodeClock, { timeoutMs: this.#hostTimeoutMs }, until);
     const socket = new AbortController();
     try {
-      wait.check();
+      ctx.throwIfDone();
       const settings = { ...this.#tls, noDelay: true, signal: socket.signal };
       const opening = amqp.connect({ ...this.#login, hostname: host, port }, settings);
       opening.catch(() => undefined);
       // amqplib does not export its version. It has used native promises since 0.10.
       if (!isPromise(opening)) throw failedPrecondition("amqplib is older than 0.10: run npm install amqplib@latest");
-      return await wait.for(opening.then((model) => new Connection(model, socket)));
+      return await ctx.race(opening.then((model) => new Connection(model, socket)));
     } catch (error) {
       socket.abort();
       const silence = `no response within ${Math.round(this.#hostTimeoutMs)} ms (see connectTimeoutMs)`;

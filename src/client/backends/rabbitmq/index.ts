@@ -28,7 +28,7 @@ export interface RabbitMqClient extends QueueProvider, AsyncDisposable {
 export async function connect(url: string | URL, options?: RabbitMqOptions): Promise<RabbitMqClient> {
   options = checkOptions("connect", options, RABBITMQ_OPTIONS);
   const dialer = new Dialer(url, options);
-  const broker = new Broker(dialer, await connectWithin(dialer.target, options, (wait) => dialer.dial(wait)), options);
+  const broker = new Broker(dialer, await connectWithin(dialer.target, options, (ctx) => dialer.dial(ctx)), options);
   const contexts = new Map<string, QueueContext>();
   return {
     queue<In, Out>(name: string, given?: MessageQueueOptions & { codec?: Codec<In, Out> }): MessageQueue<In, Out> {

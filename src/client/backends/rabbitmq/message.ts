@@ -63,10 +63,10 @@ export function deadLetter(delivered: Delivered, attempts: number, reason: strin
 /** Publishes a copy, and acknowledges the original once the copy is confirmed. A failure in between leaves both. */
 export async function move(delivered: Delivered, route: Route, properties: Options.Publish): Promise<void> {
   const { context, subscription, raw } = delivered;
-  using wait = context.broker.wait(context.what);
+  using ctx = context.broker.context(context.what);
   while (subscription.isOpen) {
     try {
-      await context.publisher.publish(single(route, raw.content, properties), wait);
+      await context.publisher.publish(single(route, raw.content, properties), ctx);
       return subscription.ack(raw);
     } catch (error) {
       if (hasCode(error, "CLOSED")) break;

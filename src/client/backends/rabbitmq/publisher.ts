@@ -1,6 +1,6 @@
 /** Publishes the messages of one queue in order. A message is resent only if the broker said that it was not stored. */
 
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import type { Batch } from "./batch.ts";
 import type { Broker } from "./broker.ts";
@@ -26,22 +26,22 @@ export class Publisher {
   }
 
   /** Resolves when every message is stored. @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `UNAVAILABLE` */
-  async publish(batch: Batch, wait: Wait): Promise<void> {
-    if ((await this.offer(batch, wait)).length > 0) throw publishRejected(this.#what);
+  async publish(batch: Batch, ctx: OperationContext): Promise<void> {
+    if ((await this.offer(batch, ctx)).length > 0) throw publishRejected(this.#what);
   }
 
   /** As `publish`, but returns the indexes of the messages that the broker rejected. */
-  async offer(batch: Batch, wait: Wait): Promise<number[]> {
+  async offer(batch: Batch, ctx: OperationContext): Promise<number[]> {
     const { levels } = batch.route;
     const rejected: number[] = [];
     for (let declarations = 0; declarations < MAX_DECLARATIONS; ) {
       const confirms = this.#confirms;
       const isUsable = confirms?.isOpen && confirms.connection.blocked === null;
       if (!isUsable || !this.#topology.has(levels) || this.#preparing.has(levels)) {
-        await this.#ready(levels, wait);
+        await this.#ready(levels, ctx);
         continue;
       }
-      const outcome = await wait.write(`a send to ${this.#what}`, () => confirms.publish(batch));
+      const outcome = await ctx.raceWrite(`a send to ${this.#what}`, () => confirms.publish(batch));
       rejected.push(...outcome.rejected);
       if (outcome.unroutable.length === 0) return rejected;
       batch = { ...batch, indexes: outcome.unroutable };
@@ -51,22 +51,22 @@ export class Publisher {
     throw unavailable(`RabbitMQ cannot route to ${this.#what}: check whether its queues or bindings are being deleted`);
   }
 
-  async #ready(levels: number, wait: Wait): Promise<void> {
-    wait.check();
+  async #ready(levels: number, ctx: OperationContext): Promise<void> {
+    ctx.throwIfDone();
     const preparing = this.#preparing.get(levels) ?? this.#prepare(levels);
     this.#preparing.set(levels, preparing);
     try {
-      await wait.for(preparing);
+      await ctx.race(preparing);
     } catch (error) {
       // A caller with its own timeout keeps waiting.
-      if (!hasCode(error, "UNAVAILABLE") || wait.call().timeoutMs === undefined) throw error;
+      if (!hasCode(error, "UNAVAILABLE") || ctx.callOptions().timeoutMs === undefined) throw error;
     }
   }
 
   async #prepare(levels: number): Promise<void> {
-    using wait = this.#broker.wait(this.#what);
+    using ctx = this.#broker.context(this.#what);
     try {
-      await this.#broker.request(this.#what, wait, async () => {
+      await this.#broker.request(this.#what, ctx, async () => {
         await this.#topology.ensure(levels);
         this.#opening ??= this.#open();
         this.#confirms = await this.#opening;

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { encodeBody } from "../../drivers/messages/encoding.ts";
 import { BROKER_CONSUMER, BROKER_PROCESS, BROKER_SEND } from "../../drivers/messages/option-rules.ts";
 import { startProcessor } from "../../drivers/messages/process.ts";
@@ -59,9 +59,9 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.send(value, traced));
     }
-    using wait = broker.call(what, options);
+    using ctx = broker.callContext(what, options);
     const token = randomUUID();
-    const send = this.#sending(call, options, wait, () => token);
+    const send = this.#sending(call, options, ctx, () => token);
     const body = encodeBody(this.#codec, value, call, broker.maxMessageBytes);
     await send({ indexes: [0], body: () => body });
     return { token };
@@ -75,10 +75,10 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.sendAll(values, traced));
     }
-    using wait = broker.call(what, options);
+    using ctx = broker.callContext(what, options);
     const prefix = `${randomUUID()}-`;
     const tokenAt = (index: number): string => prefix + index;
-    const send = this.#sending(call, options, wait, tokenAt);
+    const send = this.#sending(call, options, ctx, tokenAt);
     const { length } = values;
     const remaining = encodeInParts(values, (value) =>
       encodeBody(this.#codec, value, call, broker.maxMessageBytes),
@@ -117,8 +117,8 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
 
   async length(options?: CallOptions): Promise<MessageCounts> {
     const { broker, topology, what } = this.#context;
-    using wait = broker.call(what, checkOptions("queue.length", options, is.CALL));
-    return await broker.request(what, wait, () => topology.counts());
+    using ctx = broker.callContext(what, checkOptions("queue.length", options, is.CALL));
+    return await broker.request(what, ctx, () => topology.counts());
   }
 
   raw(): MessageQueue<Uint8Array> {
@@ -134,7 +134,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
   #sending(
     call: string,
     options: MessageSendOptions,
-    wait: Wait,
+    ctx: OperationContext,
     tokenAt: (index: number) => string,
   ): (bodies: Bodies) => Promise<void> {
     observeDepth(this.#context.broker, this.#destination, this);
@@ -147,7 +147,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
         { indexes, body, route, properties: (index) => newProperties(tokenAt(index), headers) },
         this.#maxLength,
         waitsForCapacity,
-        wait,
+        ctx,
       );
   }
 }

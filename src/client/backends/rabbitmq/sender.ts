@@ -1,5 +1,5 @@
 /** Admits new messages. The client enforces `maxLength`, because a limit on the broker would also refuse retries. */
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { queueFull } from "../../work/errors.ts";
 import type { Batch } from "./batch.ts";
 import type { Broker } from "./broker.ts";
@@ -31,14 +31,14 @@ export class Sender {
     broker.beforeClose.add(() => this.#idle());
   }
 
-  async send(batch: Batch, maxLength: number, waitsForCapacity: boolean, wait: Wait): Promise<void> {
+  async send(batch: Batch, maxLength: number, waitsForCapacity: boolean, ctx: OperationContext): Promise<void> {
     for (let unsent = batch.indexes; unsent.length > 0; ) {
       try {
         let indexes = unsent;
         if (maxLength === Infinity) this.#admitted += indexes.length;
-        else indexes = unsent.slice(0, await this.#admit(unsent.length, maxLength, wait));
+        else indexes = unsent.slice(0, await this.#admit(unsent.length, maxLength, ctx));
         try {
-          const rejected = await this.#publisher.offer({ ...batch, indexes }, wait);
+          const rejected = await this.#publisher.offer({ ...batch, indexes }, ctx);
           unsent = rejected.concat(unsent.slice(indexes.length));
           if (rejected.length > 0) throw publishRejected(this.#what);
         } finally {
@@ -47,17 +47,17 @@ export class Sender {
         }
       } catch (error) {
         if (!waitsForCapacity || !hasCode(error, "QUEUE_FULL")) throw error;
-        wait.beforeBlocking();
-        await wait.sleep(RECOUNT_MS);
+        ctx.beforeBlocking();
+        await ctx.sleep(RECOUNT_MS);
       }
     }
   }
 
   /** Returns how many of `wanted` messages fit: at least one. */
-  async #admit(wanted: number, maxLength: number, wait: Wait): Promise<number> {
+  async #admit(wanted: number, maxLength: number, ctx: OperationContext): Promise<number> {
     const free = (): number => maxLength - this.#baseline - this.#admitted;
     if (free() < wanted || performance.now() - this.#countedAt > RECOUNT_MS) {
-      await this.#broker.request(this.#what, wait, () => (this.#counting ??= this.#count()));
+      await this.#broker.request(this.#what, ctx, () => (this.#counting ??= this.#count()));
     }
     const count = Math.min(wanted, free());
     if (count <= 0) throw queueFull(this.#what, maxLength);

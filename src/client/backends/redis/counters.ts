@@ -5,7 +5,7 @@
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { Backoff } from "../../connection/backoff.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { numberOf } from "../../coordination/counter.ts";
 import { mismatch, outcomeUnknown } from "../../coordination/errors.ts";
 import type { RateLimiterOptions } from "../../coordination/rate-limiter.ts";
@@ -33,8 +33,8 @@ export class Counters {
     const what = described("counter", name);
     return {
       get: async () => numberOf((await this.#context.connection.run(READ_COUNTER, [key], [])) as string | null, what),
-      add: (delta, wait) => this.#update(what, ADD, key, [String(delta)], wait),
-      set: (value, wait) => this.#update(what, SET, key, [String(value)], wait),
+      add: (delta, ctx) => this.#update(what, ADD, key, [String(delta)], ctx),
+      set: (value, ctx) => this.#update(what, SET, key, [String(value)], ctx),
     };
   }
 
@@ -44,14 +44,20 @@ export class Counters {
     // The bound, some 285,000 years, keeps the expiry time within what Redis accepts.
     const args = [String(limit), String(Math.min(Math.ceil(windowMs), Number.MAX_SAFE_INTEGER))];
     return {
-      take: async (wait) => {
-        const leftMs = await this.#update(what, ADMIT, key, args, wait);
+      take: async (ctx) => {
+        const leftMs = await this.#update(what, ADMIT, key, args, ctx);
         return leftMs === 0n ? null : Number(leftMs);
       },
     };
   }
 
-  async #update(what: string, script: Script, key: string, operands: readonly string[], wait: Wait): Promise<bigint> {
+  async #update(
+    what: string,
+    script: Script,
+    key: string,
+    operands: readonly string[],
+    ctx: OperationContext,
+  ): Promise<bigint> {
     const writer = this.#idleWriters.pop() ?? this.#context.newId();
     const args = [writer, String(++this.#sequence), ...operands];
     const deadline = nodeClock.now() + RECORD_MS / 2;
@@ -60,8 +66,8 @@ export class Counters {
       reply = await this.#context.connection.run(script, [key], args);
     } catch (error) {
       if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
-      using bounded = new Wait(nodeClock, { timeoutMs: Math.max(0, deadline - nodeClock.now()) }, wait);
-      reply = await this.#resend(script, key, args, bounded).catch((cause: unknown) => {
+      using boundedCtx = new OperationContext(nodeClock, { timeoutMs: Math.max(0, deadline - nodeClock.now()) }, ctx);
+      reply = await this.#resend(script, key, args, boundedCtx).catch((cause: unknown) => {
         throw outcomeUnknown(what, cause);
       });
     } finally {
@@ -71,11 +77,11 @@ export class Counters {
     throw mismatch(what, JSON.stringify(String(reply)), "a number");
   }
 
-  async #resend(script: Script, key: string, args: readonly string[], wait: Wait): Promise<Reply> {
+  async #resend(script: Script, key: string, args: readonly string[], ctx: OperationContext): Promise<Reply> {
     const backoff = new Backoff(this.#random);
     for (;;) {
-      await wait.sleep(backoff.next());
-      wait.check();
+      await ctx.sleep(backoff.next());
+      ctx.throwIfDone();
       try {
         return await this.#context.connection.run(script, [key], args);
       } catch (error) {

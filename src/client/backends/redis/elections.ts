@@ -1,5 +1,5 @@
 import { nodeClock } from "../../../shared/node/clock.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { ElectedLeader } from "../../coordination/interfaces.ts";
 import type { ClaimRequest, ElectionDriver, LeaderClaim } from "../../drivers/driver.ts";
 import type { Context } from "./context.ts";
@@ -25,8 +25,8 @@ export class Elections {
     const key = keyOf(this.#context.connection.keyPrefix, "election", name);
     return {
       claim: (request) => this.#claim(key, request),
-      leader: async (wait) => leaderOf(await this.#read(key, wait)),
-      watch: (wait) => this.#watch(key, wait),
+      leader: async (ctx) => leaderOf(await this.#read(key, ctx)),
+      watch: (ctx) => this.#watch(key, ctx),
     };
   }
 
@@ -34,18 +34,18 @@ export class Elections {
     const entry = new QueueEntry(this.#context, permitsAt(key), request, ["", "1", "1", request.value]);
     let version = 0;
     return {
-      acquire: (wait) => entry.acquire(wait),
+      acquire: (ctx) => entry.acquire(ctx),
       release: () => entry.release(),
       proclaim: async (value) =>
         (await this.#context.connection.run(PROCLAIM, [key], [entry.id, value, String(++version)])) === 1,
     };
   }
 
-  async #read(key: string, wait: Wait): Promise<LeaderReply> {
-    return (await wait.for(this.#context.connection.run(READ_LEADER, [key], []))) as LeaderReply;
+  async #read(key: string, ctx: OperationContext): Promise<LeaderReply> {
+    return (await ctx.race(this.#context.connection.run(READ_LEADER, [key], []))) as LeaderReply;
   }
 
-  async *#watch(key: string, wait: Wait): AsyncGenerator<ElectedLeader | null> {
+  async *#watch(key: string, ctx: OperationContext): AsyncGenerator<ElectedLeader | null> {
     const { connection, ttlMs } = this.#context;
     const shared = this.#observed.get(key) ?? { channel: new Channel(connection, LEADER_CHANNEL + key), observers: 0 };
     this.#observed.set(key, shared);
@@ -53,11 +53,11 @@ export class Elections {
     try {
       for (;;) {
         using listener = new Listener(shared.channel, this.#context.newId());
-        const reply = await this.#read(key, wait);
+        const reply = await this.#read(key, ctx);
         // Expiry is not announced until a script notices it.
         const checkAt = nodeClock.now() + Math.min((reply?.[2] ?? ttlMs) + 1, ttlMs / 3);
         yield leaderOf(reply);
-        await listener.next(Math.max(0, checkAt - nodeClock.now()), wait);
+        await listener.next(Math.max(0, checkAt - nodeClock.now()), ctx);
       }
     } finally {
       if (--shared.observers === 0) {

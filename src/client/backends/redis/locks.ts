@@ -5,7 +5,7 @@
  */
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { Claim, ClaimRequest, Grant, LockDriver } from "../../drivers/driver.ts";
 import type { Context } from "./context.ts";
 import { lockKeys } from "./keys.ts";
@@ -108,19 +108,19 @@ class Batch {
   join(): Claim {
     const member: Member = { index: this.#size++, wake: null };
     this.#members.push(member);
-    return { acquire: (wait) => this.#acquire(member, wait), release: () => this.#leave(member) };
+    return { acquire: (ctx) => this.#acquire(member, ctx), release: () => this.#leave(member) };
   }
 
-  async #acquire(member: Member, wait: Wait): Promise<Grant | null> {
+  async #acquire(member: Member, ctx: OperationContext): Promise<Grant | null> {
     if (this.#members[0] !== member) {
       const { promise, resolve } = Promise.withResolvers<void>();
       member.wake = resolve;
-      await wait.for(promise);
+      await ctx.race(promise);
     }
-    if (this.#entry === undefined && this.#collecting !== undefined) await wait.for(this.#collecting);
+    if (this.#entry === undefined && this.#collecting !== undefined) await ctx.race(this.#collecting);
     this.#entry ??= this.#createEntry(this.#size);
     if (nodeClock.now() - this.#confirmedAt > CONFIRMATION_MS) {
-      this.#grant = await this.#entry.acquire(wait);
+      this.#grant = await this.#entry.acquire(ctx);
       this.#confirmedAt = nodeClock.now();
     }
     return this.#grant && { fence: this.#grant.fence + BigInt(member.index), lease: this.#grant.lease };

@@ -1,6 +1,6 @@
 /** Wakes waiters and observers by pub/sub. Messages can be lost, so every sleep also has a time limit. */
 import { nodeClock } from "../../../shared/node/clock.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { RedisConnection, Subscription } from "./connection/connection.ts";
 
 /** The polling interval while the subscription is down, or denied by an ACL. */
@@ -57,15 +57,15 @@ export class Listener implements Disposable {
   }
 
   /** Returns the payload, or undefined if no message arrives in time. */
-  async next(limitMs: number, wait: Wait): Promise<string | undefined> {
-    wait.check();
+  async next(limitMs: number, ctx: OperationContext): Promise<string | undefined> {
+    ctx.throwIfDone();
     const subscribed = this.#channel.subscribe();
     if (this.#payload !== undefined) return this.#payload;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#wake = resolve;
     const timer = nodeClock.after(subscribed ? limitMs : Math.min(limitMs, POLL_MS), resolve);
     try {
-      await wait.for(promise);
+      await ctx.race(promise);
       return this.#payload;
     } finally {
       timer.cancel();

@@ -1,6 +1,6 @@
 /** The client's side of the wait queue in `scripts/queue.ts`. */
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";
 import type { Claim, ClaimRequest, Grant } from "../../drivers/driver.ts";
 import type { Script } from "./connection/connection.ts";
@@ -37,10 +37,10 @@ export class QueueEntry implements Claim {
     this.#args = [this.id, String(context.ttlMs), request.blocking ? "wait" : "try", ...args];
   }
 
-  async acquire(wait: Wait): Promise<Grant | null> {
+  async acquire(ctx: OperationContext): Promise<Grant | null> {
     const { ttlMs, wakeUps } = this.#context;
     for (;;) {
-      wait.check();
+      ctx.throwIfDone();
       const listener = new Listener(wakeUps, this.id);
       // Not `using`, which is slow in Node 24.
       try {
@@ -50,7 +50,7 @@ export class QueueEntry implements Claim {
         if (typeof reply === "string") return this.#grant(reply, sentAt);
         const [fence, detail] = reply;
         if (typeof detail === "string") throw mismatch(this.#what, `${detail} permits`, `${this.#args.at(-1)}`);
-        const granted = await listener.next(Math.min(detail + 1, ttlMs / 3), wait);
+        const granted = await listener.next(Math.min(detail + 1, ttlMs / 3), ctx);
         // A grant lasts until the deadline that this request set. If that is near, the next request extends it.
         if (granted === fence && nodeClock.now() - sentAt < ttlMs / 3) return this.#grant(fence, sentAt);
       } finally {

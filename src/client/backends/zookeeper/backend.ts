@@ -1,6 +1,6 @@
 /** Connects to an ensemble, replaces lost sessions, and maps names to the recipes. */
 import { warnOnce } from "../../../shared/arguments/warning.ts";
-import { hasCode, isRetryable, type Wait } from "../../context/operation-context.ts";
+import { hasCode, isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import type { Capabilities } from "../../coordination/capabilities.ts";
 import type { Backend, CounterDriver, ElectionDriver, LockDriver } from "../../drivers/driver.ts";
 import { authFailed } from "../../drivers/errors.ts";
@@ -41,21 +41,21 @@ export class ZooKeeperBackend implements Backend, Context {
     return zooKeeperCapabilities(this.#session.ttlMs);
   }
 
-  /** Retries until `wait` ends, because servers refuse connections during a leader election. */
-  async open(wait: Wait, note: (cause: unknown) => void): Promise<this> {
+  /** Retries until `ctx` ends, because servers refuse connections during a leader election. */
+  async open(ctx: OperationContext, note: (cause: unknown) => void): Promise<this> {
     try {
       for (;;) {
         try {
-          await wait.for(this.#checkRoot(await wait.for(this.session().connect())));
+          await ctx.race(this.#checkRoot(await ctx.race(this.session().connect())));
           return this;
         } catch (error) {
-          if (wait.over || !isRetryable(error)) throw error;
+          if (ctx.isDone || !isRetryable(error)) throw error;
           note(error);
         }
-        await wait.sleep(RETRY_DELAY_MS);
+        await ctx.sleep(RETRY_DELAY_MS);
       }
     } catch (error) {
-      await this.close(wait);
+      await this.close(ctx);
       throw error;
     }
   }
@@ -90,9 +90,9 @@ export class ZooKeeperBackend implements Backend, Context {
     return new ZooKeeperCounter(this, this.#counterQueues, this.#path(name), described("counter", name));
   }
 
-  async close(wait: Wait): Promise<void> {
+  async close(ctx: OperationContext): Promise<void> {
     this.#closed = true;
-    await Promise.all([this.#session.close(wait), this.#previous?.close(wait)]);
+    await Promise.all([this.#session.close(ctx), this.#previous?.close(ctx)]);
   }
 
   #path(name: string): string {

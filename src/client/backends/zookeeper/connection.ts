@@ -4,7 +4,7 @@
  */
 import { connect, type Socket } from "node:net";
 import type { QuorateError } from "../../../errors.ts";
-import type { Ending } from "../../context/operation-context.ts";
+import type { EndSignal } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { Lifetime } from "../../session/lifetime.ts";
 import { statusError } from "./errors.ts";
@@ -29,7 +29,7 @@ interface Pending {
   reject(error: QuorateError): void;
 }
 
-export class Connection implements Ending {
+export class Connection implements EndSignal {
   readonly protocol: Protocol;
   readonly #address: string;
   readonly #socket: Socket;

@@ -2,7 +2,7 @@
 import type { Scheduled } from "../../../environment.ts";
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { evicted } from "../../coordination/errors.ts";
 import type { ClaimRequest, Grant } from "../../drivers/driver.ts";
 import type { Connection } from "./connection.ts";
@@ -108,12 +108,12 @@ export class Contender {
     return (await connection.send(update, Status.noNode)) !== null;
   }
 
-  async remove(wait: Wait): Promise<void> {
+  async remove(ctx: OperationContext): Promise<void> {
     const { session } = this.#settings;
     this.#removing = true;
     this.#watchTimer?.cancel();
     if (!this.#mayExist || session.ended) return;
-    const connection = await wait.for(session.connect());
+    const connection = await ctx.race(session.connect());
     if (this.#node === null) await this.#find(connection);
     if (this.#node !== null) await connection.send(connection.protocol.delete(this.#node.path), Status.noNode);
     this.#mayExist = false;

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { isRetryable, type Wait } from "../../context/operation-context.ts";
+import { isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import { mismatch, outcomeUnknown } from "../../coordination/errors.ts";
 import type { CounterDriver } from "../../drivers/driver.ts";
 import type { Connection } from "./connection.ts";
@@ -19,7 +19,7 @@ const BITS = { curator: 64, kazoo: 8_192 } as const;
 
 interface Update {
   readonly apply: (value: bigint) => bigint;
-  readonly wait: Wait;
+  readonly ctx: OperationContext;
   /** Receives the value before the update. */
   readonly resolve: (previous: bigint) => void;
   readonly reject: (error: unknown) => void;
@@ -41,27 +41,27 @@ export class ZooKeeperCounter implements CounterDriver {
     this.#what = what;
   }
 
-  async get(wait: Wait): Promise<bigint> {
-    const connection = await wait.for(this.#context.session().connect());
-    const [, node] = await wait.for(Promise.all([confirmWithQuorum(connection), readNode(connection, this.#path)]));
+  async get(ctx: OperationContext): Promise<bigint> {
+    const connection = await ctx.race(this.#context.session().connect());
+    const [, node] = await ctx.race(Promise.all([confirmWithQuorum(connection), readNode(connection, this.#path)]));
     return this.#decode(node?.data);
   }
 
-  async add(delta: bigint, wait: Wait): Promise<bigint> {
-    return (await this.#enqueue((value) => value + delta, wait)) + delta;
+  async add(delta: bigint, ctx: OperationContext): Promise<bigint> {
+    return (await this.#enqueue((value) => value + delta, ctx)) + delta;
   }
 
-  set(value: bigint, wait: Wait): Promise<bigint> {
-    return this.#enqueue(() => value, wait);
+  set(value: bigint, ctx: OperationContext): Promise<bigint> {
+    return this.#enqueue(() => value, ctx);
   }
 
-  #enqueue(apply: Update["apply"], wait: Wait): Promise<bigint> {
+  #enqueue(apply: Update["apply"], ctx: OperationContext): Promise<bigint> {
     const { promise, resolve, reject } = Promise.withResolvers<bigint>();
-    const update = { apply, wait, resolve, reject };
+    const update = { apply, ctx, resolve, reject };
     const queue = this.#queues.get(this.#path);
     if (queue === undefined) void this.#drain([update]);
     else queue.push(update);
-    return wait.for(promise);
+    return ctx.race(promise);
   }
 
   async #drain(queue: Update[]): Promise<void> {
@@ -82,7 +82,7 @@ export class ZooKeeperCounter implements CounterDriver {
     const connection = await session.connect();
     const stored = await this.#readForUpdate(connection);
     let { value } = stored;
-    const live = batch.filter(({ wait }) => !wait.over);
+    const live = batch.filter(({ ctx }) => !ctx.isDone);
     if (live.length === 0) return [];
     const bits = BITS[this.#context.dialect];
     const outcomes = live.map(({ apply, resolve, reject }) => {

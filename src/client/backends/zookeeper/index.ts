@@ -84,7 +84,7 @@ export async function connect(url: string | URL, options?: ZooKeeperOptions): Pr
     ttlMs: options.sessionTtlMs ?? DEFAULT_TTL_MS,
     connectTimeoutMs: options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
   });
-  await connectWithin(`ZooKeeper at ${parsed.redacted}`, options, (wait, note) => backend.open(wait, note));
+  await connectWithin(`ZooKeeper at ${parsed.redacted}`, options, (ctx, note) => backend.open(ctx, note));
   const { ttlMs } = backend.session();
   if (ttlMs !== Math.ceil(options.sessionTtlMs ?? ttlMs)) {
     const message = `ZooKeeper granted a session timeout of ${ttlMs} ms, not ${options.sessionTtlMs}: change sessionTtlMs, or the server's minSessionTimeout or maxSessionTimeout`;

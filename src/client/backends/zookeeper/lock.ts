@@ -13,18 +13,18 @@ export function lockDriver(context: Context, parent: string, role: Role): LockDr
       const session = context.session();
       const contender = new Contender({ session, dialect: context.dialect, request, parent, role });
       return {
-        async acquire(wait) {
-          const connection = await wait.for(session.connect());
+        async acquire(ctx) {
+          const connection = await ctx.race(session.connect());
           for (;;) {
             const predecessor = await contender.predecessor(connection);
             if (predecessor === null) return contender.grant();
             if (!request.blocking) return null;
             using watch = new Watch();
-            if ((await readNode(connection, predecessor, watch)) !== null) await wait.for(watch.fired);
+            if ((await readNode(connection, predecessor, watch)) !== null) await ctx.race(watch.fired);
           }
         },
-        release: (wait) => contender.remove(wait),
-        proclaim: async (value, wait) => !session.ended && contender.setValue(await wait.for(session.connect()), value),
+        release: (ctx) => contender.remove(ctx),
+        proclaim: async (value, ctx) => !session.ended && contender.setValue(await ctx.race(session.connect()), value),
       };
     },
   };
@@ -38,13 +38,13 @@ export function electionDriver(context: Context, path: string): ElectionDriver {
   };
   return {
     ...lockDriver(context, path, "candidate"),
-    leader: (wait) => wait.for(connectAndCatchUp().then((connection) => readLeader(connection, path))),
-    async *watch(wait) {
-      const connection = await wait.for(connectAndCatchUp());
+    leader: (ctx) => ctx.race(connectAndCatchUp().then((connection) => readLeader(connection, path))),
+    async *watch(ctx) {
+      const connection = await ctx.race(connectAndCatchUp());
       for (;;) {
         using watch = new Watch();
         yield await readLeader(connection, path, watch);
-        await wait.for(watch.fired);
+        await ctx.race(watch.fired);
       }
     },
   };

@@ -1,6 +1,6 @@
 /** The semaphore of Curator and kazoo: the first waiter in a queue waits for a free permit, takes it, and leaves. */
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";
 import type { Claim, ClaimRequest, Grant } from "../../drivers/driver.ts";
 import type { Connection } from "./connection.ts";
@@ -35,19 +35,19 @@ export class SemaphoreClaim implements Claim {
     this.#permit = new Contender({ ...shared, parent: permits, role: "permit" });
   }
 
-  async acquire(wait: Wait): Promise<Grant | null> {
-    this.#admitted ||= await this.#takePermit(await wait.for(this.#session.connect()), wait);
+  async acquire(ctx: OperationContext): Promise<Grant | null> {
+    this.#admitted ||= await this.#takePermit(await ctx.race(this.#session.connect()), ctx);
     if (!this.#admitted) return null;
-    await this.#waiter.remove(wait);
+    await this.#waiter.remove(ctx);
     return this.#permit.grant();
   }
 
-  async release(wait: Wait): Promise<void> {
-    await this.#permit.remove(wait);
-    await this.#waiter.remove(wait);
+  async release(ctx: OperationContext): Promise<void> {
+    await this.#permit.remove(ctx);
+    await this.#waiter.remove(ctx);
   }
 
-  async #takePermit(connection: Connection, wait: Wait): Promise<boolean> {
+  async #takePermit(connection: Connection, ctx: OperationContext): Promise<boolean> {
     const { blocking } = this.#request;
     for (;;) {
       using watch = new Watch();
@@ -59,11 +59,11 @@ export class SemaphoreClaim implements Claim {
         // Count again afterwards: a client of the other dialect does not share the queue.
         await this.#permit.join(connection);
       } else if (predecessor === null || (await readNode(connection, predecessor, watch)) !== null) {
-        using progress = new Wait(nodeClock, blocking ? {} : { timeoutMs: STALLED_QUEUE_MS }, wait);
+        using progressCtx = new OperationContext(nodeClock, blocking ? {} : { timeoutMs: STALLED_QUEUE_MS }, ctx);
         try {
-          await progress.for(watch.fired);
+          await progressCtx.race(watch.fired);
         } catch {
-          wait.check();
+          ctx.throwIfDone();
           return false;
         }
       }

@@ -5,7 +5,7 @@
 import { randomInt } from "node:crypto";
 import { assert, type QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { type Ending, hasCode, Wait } from "../../context/operation-context.ts";
+import { type EndSignal, hasCode, OperationContext } from "../../context/operation-context.ts";
 import { leaseLost, unavailable } from "../../drivers/errors.ts";
 import { Lease } from "../../drivers/lease.ts";
 import { longestTickMs } from "./capabilities.ts";
@@ -80,11 +80,11 @@ export class Session {
     }
   }
 
-  async close(wait: Wait): Promise<void> {
+  async close(ctx: OperationContext): Promise<void> {
     const reason = leaseLost(SESSION, "the client was closed");
     this.#finish(reason);
     this.#lease?.close();
-    await wait.held(this.#closed).catch(() => this.#connection?.destroy(reason));
+    await ctx.raceKeepingAlive(this.#closed).catch(() => this.#connection?.destroy(reason));
   }
 
   async #tryServers(): Promise<Connection> {
@@ -166,7 +166,7 @@ export class Session {
   }
 }
 
-async function pause(ms: number, ending: Ending): Promise<void> {
-  using wait = new Wait(nodeClock, {}, ending);
-  await wait.sleep(ms, { background: true });
+async function pause(ms: number, endSignal: EndSignal): Promise<void> {
+  using ctx = new OperationContext(nodeClock, {}, endSignal);
+  await ctx.sleep(ms, { background: true });
 }

@@ -8,7 +8,7 @@ import type { CallOptions } from "../store.ts";
 export const LONGEST_TIMEOUT_MS: number = 2 ** 31 - 1;
 
 /** Calls that are under way, so that closing the store ends them. */
-export class Limits {
+export class InFlightCalls {
   readonly #clock: Clock;
   readonly #busy: (isBusy: boolean) => void;
   readonly #open = new PendingMap<Limit>();
@@ -39,12 +39,12 @@ export class Limits {
   begin(what: string, timeoutMs: number, options: Pick<CallOptions, "signal"> = {}): Limit {
     this.assertOpen(what);
     const id = this.#nextId++;
-    const limit = new Limit(this.#clock, what, timeoutMs, options.signal, () => {
+    const ctx = new Limit(this.#clock, what, timeoutMs, options.signal, () => {
       if (this.#open.delete(id)) letGo();
     });
-    this.#open.set(id, limit);
+    this.#open.set(id, ctx);
     const letGo = this.hold();
-    return limit;
+    return ctx;
   }
 
   /** Something is under way until the answer is called, once. */
@@ -57,7 +57,7 @@ export class Limits {
 
   close(reason: Error | null): void {
     this.#closed ??= { reason };
-    for (const limit of this.#open.values()) limit.end(storeErrors.closed(limit.what, this.#closed.reason));
+    for (const ctx of this.#open.values()) ctx.cancel(storeErrors.closed(ctx.what, this.#closed.reason));
   }
 }
 
@@ -91,14 +91,15 @@ export class Limit {
     this.#timeoutMs = timeoutMs;
     this.deadline = clock.now() + timeoutMs;
     this.#released = released;
-    this.#timer = timeoutMs === Number.POSITIVE_INFINITY ? null : clock.after(timeoutMs, () => this.end(this.#late()));
-    const abort = (): void => this.end(storeErrors.aborted(what, signal?.reason));
+    this.#timer =
+      timeoutMs === Number.POSITIVE_INFINITY ? null : clock.after(timeoutMs, () => this.cancel(this.#late()));
+    const abort = (): void => this.cancel(storeErrors.aborted(what, signal?.reason));
     signal?.addEventListener("abort", abort, { once: true });
     this.#unlisten = () => signal?.removeEventListener("abort", abort);
   }
 
   /** Why it is over: TIMEOUT, ABORTED, CLOSED; null: it goes on. */
-  get over(): QuorateError | null {
+  get reason(): QuorateError | null {
     return this.#over;
   }
 
@@ -108,11 +109,11 @@ export class Limit {
   }
 
   /** Milliseconds. */
-  get leftMs(): number {
+  get remainingMs(): number {
     return Math.max(0, this.deadline - this.#clock.now());
   }
 
-  end(error: QuorateError): void {
+  cancel(error: QuorateError): void {
     if (this.#over !== null) return;
     this.#over = error;
     this.release();
@@ -143,7 +144,7 @@ export class Limit {
   }
 
   /** @throws QuorateError why the call is over, as soon as it is */
-  async pause(delayMs: number): Promise<void> {
+  async sleep(delayMs: number): Promise<void> {
     let timer: Scheduled | null = null;
     try {
       await this.race(

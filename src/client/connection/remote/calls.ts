@@ -54,7 +54,7 @@ export interface CallKind {
 export const WRITE: CallKind = { isRead: false, needsLeader: true, isCurrent: true };
 
 /** One attempt: it rejects with a `CallFailure`, after `timeoutMs` at the latest, or at once when `limit` is over. */
-export type Attempt<T> = (connected: Connected, token: string, timeoutMs: number, limit: Limit) => Promise<T>;
+export type Attempt<T> = (connected: Connected, token: string, timeoutMs: number, ctx: Limit) => Promise<T>;
 
 export interface Answer<T> {
   readonly response: T;
@@ -74,9 +74,9 @@ export class Calls {
     method: Method<Request, Response>,
     request: Request,
     kind: CallKind,
-    limit: Limit,
+    ctx: Limit,
   ): Promise<Answer<Response>> {
-    const answer = await this.attempt<Response>(kind, limit, ({ channel }, token, timeoutMs, { signal }) =>
+    const answer = await this.attempt<Response>(kind, ctx, ({ channel }, token, timeoutMs, { signal }) =>
       channel.call(method, request, { timeoutMs, signal, metadata: metadataOf(token, kind.needsLeader) }),
     ).catch((error: unknown) => {
       throw explainOversize(error, method, request);
@@ -88,48 +88,48 @@ export class Calls {
   }
 
   /** What any exchange with a member goes by, however it is made. */
-  async attempt<T>(kind: CallKind, limit: Limit, make: Attempt<T>): Promise<Answer<T>> {
+  async attempt<T>(kind: CallKind, ctx: Limit, make: Attempt<T>): Promise<Answer<T>> {
     const { members, credentials, clock, random, limits, retried } = this.#options;
     const backOff = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
     const tried = new Set<Member>();
     let tokens = 0;
     for (;;) {
-      const connected = await members.reach(limit, tried).catch((error: unknown) => {
-        throw overdue(limit, error);
+      const connected = await members.reach(ctx, tried).catch((error: unknown) => {
+        throw overdue(ctx, error);
       });
       let token: string | null = null;
       let sentAt = 0;
       try {
-        token = await credentials.tokenFor(connected, limit, this.#loginMs(limit, tried.size));
+        token = await credentials.tokenFor(connected, ctx, this.#loginMs(ctx, tried.size));
         sentAt = clock.now();
-        const response = await make(connected, token, this.#attemptMs(kind, limit, tried.size), limit);
+        const response = await make(connected, token, this.#attemptMs(kind, ctx, tried.size), ctx);
         members.answered(connected, kind.needsLeader);
         return { response, sentAt };
       } catch (error) {
-        const sent = token !== null && sentAt > 0 && error !== limit.over;
+        const sent = token !== null && sentAt > 0 && error !== ctx.reason;
         if (!(error instanceof CallFailure))
-          throw kind.isRead || !sent ? overdue(limit, error) : this.#broken(limit, error);
+          throw kind.isRead || !sent ? overdue(ctx, error) : this.#broken(ctx, error);
         const { effectOpen, remedy, doubt } = verdictOf(error);
-        const suspicion = limit.over === null ? doubt : "silent";
+        const suspicion = ctx.reason === null ? doubt : "silent";
         const lastedMs = clock.now() - sentAt;
-        if (suspicion !== null && !isGivenUp(limit) && (suspicion !== "silent" || lastedMs >= LEAST_ATTEMPT_MS)) {
+        if (suspicion !== null && !isGivenUp(ctx) && (suspicion !== "silent" || lastedMs >= LEAST_ATTEMPT_MS)) {
           members.doubt(connected, suspicion, error);
         }
         const open = sent && effectOpen && !kind.isRead;
-        if (limit.over !== null) throw open ? failedWrite(limit.what, error, limit.over) : overdue(limit, limit.over);
-        if (open) throw failedWrite(limit.what, error, withQuotaRemedy(error));
+        if (ctx.reason !== null) throw open ? failedWrite(ctx.what, error, ctx.reason) : overdue(ctx, ctx.reason);
+        if (open) throw failedWrite(ctx.what, error, withQuotaRemedy(error));
         if (tokens === 0 && credentials.mayNeedLogin(token, error)) {
           credentials.refused("", error);
           tokens += 1;
           continue;
         }
         if (remedy === "none") throw withQuotaRemedy(error);
-        limit.lastFailure = error;
+        ctx.lastFailure = error;
         if (remedy === "token") {
           credentials.refused(token ?? "", error);
           if (++tokens === MOST_TOKENS) throw storeErrors.unauthenticated(error.message, error);
         }
-        retried(limit.what, connected.member.endpoint, error);
+        retried(ctx.what, connected.member.endpoint, error);
         if (remedy === "token") continue;
       }
       const again = tried.has(connected.member);
@@ -137,8 +137,8 @@ export class Calls {
       // There are others yet. The same one twice: the others cannot be reached.
       if (!again && tried.size < members.size) continue;
       tried.clear();
-      await limit.pause(backOff.next()).catch((error: unknown) => {
-        throw overdue(limit, error);
+      await ctx.sleep(backOff.next()).catch((error: unknown) => {
+        throw overdue(ctx, error);
       });
     }
   }
@@ -147,22 +147,22 @@ export class Calls {
    * How long this attempt may take. A read leaves half of its time to other members: one that is frozen does not
    * answer at all. A write has only this.
    */
-  #attemptMs({ isRead }: Pick<CallKind, "isRead">, limit: Limit, tried: number): number {
-    const { leftMs } = limit;
+  #attemptMs({ isRead }: Pick<CallKind, "isRead">, ctx: Limit, tried: number): number {
+    const { remainingMs: leftMs } = ctx;
     const halfMs = leftMs / 2;
     const isLast = !isRead || tried + 1 >= this.#options.members.size || halfMs < LEAST_ATTEMPT_MS;
     return Math.max(1, isLast ? leftMs : halfMs);
   }
 
   /** A login can be repeated, like a read. */
-  #loginMs(limit: Limit, tried: number): number {
-    const attemptMs = this.#attemptMs({ isRead: true }, limit, tried);
+  #loginMs(ctx: Limit, tried: number): number {
+    const attemptMs = this.#attemptMs({ isRead: true }, ctx, tried);
     return Math.max(MIN_LOGIN_MS, Number.isFinite(attemptMs) ? attemptMs : this.#options.limits.timeoutMs);
   }
 
-  #broken(limit: Limit, error: unknown): QuorateError {
+  #broken(ctx: Limit, error: unknown): QuorateError {
     const cause = error instanceof Error ? error : new Error(String(error));
-    return storeErrors.outcomeUnknown(limit.what, cause);
+    return storeErrors.outcomeUnknown(ctx.what, cause);
   }
 }
 
@@ -179,15 +179,15 @@ export function metadataOf(token: string, needsLeader: boolean): Readonly<Record
 }
 
 /** The caller gave it up: that says nothing about the member. */
-function isGivenUp({ over }: Limit): boolean {
+function isGivenUp({ reason: over }: Limit): boolean {
   return over !== null && over.code !== "TIMEOUT";
 }
 
 /** What a call that had no effect is rejected with. */
-function overdue(limit: Limit, error: unknown): unknown {
-  const last = limit.lastFailure;
-  if (error === limit.over && limit.over?.code === "TIMEOUT" && last?.code === "NO_LEADER") {
-    return storeErrors.noLeader(limit.what, last);
+function overdue(ctx: Limit, error: unknown): unknown {
+  const last = ctx.lastFailure;
+  if (error === ctx.reason && ctx.reason?.code === "TIMEOUT" && last?.code === "NO_LEADER") {
+    return storeErrors.noLeader(ctx.what, last);
   }
   return error;
 }

@@ -49,15 +49,15 @@ interface Access {
 
 const MEMBER_TIMEOUT_MS = 1_000;
 
-export async function readClusterStatus({ calls, clock, diallerFor }: Access, limit: Limit): Promise<ClusterStatus> {
-  const { signal } = limit;
+export async function readClusterStatus({ calls, clock, diallerFor }: Access, ctx: Limit): Promise<ClusterStatus> {
+  const { signal } = ctx;
   const ask = async (channel: Channel, token: string, timeoutMs: number) => {
     const sentAt = clock.now();
     const response = await channel.call(methods.status, {}, { timeoutMs, signal, metadata: metadataOf(token, false) });
     return { ...response, roundTripMs: clock.now() - sentAt };
   };
   const local = { isRead: true, needsLeader: false, isCurrent: false };
-  const { response: first } = await calls.attempt(local, limit, async ({ channel }, token, timeoutMs) => ({
+  const { response: first } = await calls.attempt(local, ctx, async ({ channel }, token, timeoutMs) => ({
     token,
     list: await channel.call(methods.memberList, {}, { timeoutMs, signal, metadata: metadataOf(token, false) }),
     report: await ask(channel, token, timeoutMs),

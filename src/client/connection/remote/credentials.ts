@@ -41,10 +41,10 @@ export class Credentials {
    */
   async tokenFor(
     { channel }: Pick<Connected, "channel">,
-    limit: Pick<Limit, "race">,
+    ctx: Pick<Limit, "race">,
     timeoutMs: number,
   ): Promise<string> {
-    return this.#token ?? (await limit.race(this.#exchanged(channel, timeoutMs)));
+    return this.#token ?? (await ctx.race(this.#exchanged(channel, timeoutMs)));
   }
 
   /** A member does not take this one. @throws QuorateError UNAUTHENTICATED if there is no user to get another for */

@@ -43,13 +43,11 @@ export class KeepAlives {
 
   /** One renewal, as an attempt of `Calls.attempt`. */
   renew(id: LeaseId): Attempt<Renewal> {
-    return (connected, token, timeoutMs, limit) => {
+    return (connected, token, timeoutMs, ctx) => {
       if (!this.#isProxy.has(connected)) this.#detectProxy(connected, token, timeoutMs);
       if (this.#isProxy.get(connected) === true) {
         const own = new KeepAliveStream(connected, token, this.#clock);
-        return own
-          .renew(id, Math.min(timeoutMs, PROXY_ATTEMPT_MS), limit.signal)
-          .finally(() => own.close(interrupted()));
+        return own.renew(id, Math.min(timeoutMs, PROXY_ATTEMPT_MS), ctx.signal).finally(() => own.close(interrupted()));
       }
       let stream = this.#stream;
       if (stream === null || stream.isOver || stream.connected !== connected || stream.token !== token) {
@@ -57,7 +55,7 @@ export class KeepAlives {
         stream = new KeepAliveStream(connected, token, this.#clock);
         this.#stream = stream;
       }
-      return stream.renew(id, timeoutMs, limit.signal);
+      return stream.renew(id, timeoutMs, ctx.signal);
     };
   }
 

@@ -19,23 +19,23 @@ export class Leases {
   readonly #calls: Calls;
   readonly #keepAlives: KeepAlives;
   readonly #identity: ClusterIdentity;
-  readonly #readRevision: (limit: Limit) => Promise<void>;
+  readonly #readRevision: (ctx: Limit) => Promise<void>;
 
   /** @param readRevision makes a linearizable read, whose header `identity` observes */
-  constructor(calls: Calls, clock: Clock, identity: ClusterIdentity, readRevision: (limit: Limit) => Promise<void>) {
+  constructor(calls: Calls, clock: Clock, identity: ClusterIdentity, readRevision: (ctx: Limit) => Promise<void>) {
     this.#identity = identity;
     this.#readRevision = readRevision;
     this.#calls = calls;
     this.#keepAlives = new KeepAlives(clock);
   }
 
-  async grant(ttlSeconds: number, id: LeaseId, limit: Limit): Promise<LeaseGrant> {
+  async grant(ttlSeconds: number, id: LeaseId, ctx: Limit): Promise<LeaseGrant> {
     if (!Number.isSafeInteger(ttlSeconds) || ttlSeconds <= 0) {
       throw storeErrors.invalidArgument(`lease TTL is ${ttlSeconds} s: it must be a positive integer`);
     }
     const request = { TTL: BigInt(ttlSeconds), ID: id };
     const { response, sentAt } = await this.#calls
-      .call(methods.leaseGrant, request, WRITE, limit)
+      .call(methods.leaseGrant, request, WRITE, ctx)
       .catch((error: unknown) => {
         // A lease whose ID no client knows gets no keys and expires, so it does not matter whether it was granted.
         throw (id === 0n ? noSpaceOf(error) : null) ?? error;
@@ -43,25 +43,25 @@ export class Leases {
     return { id: response.ID, ttlSeconds: Number(response.TTL), sentAt };
   }
 
-  async revoke(id: LeaseId, limit: Limit): Promise<void> {
-    await this.#calls.call(methods.leaseRevoke, { ID: id }, WRITE, limit);
+  async revoke(id: LeaseId, ctx: Limit): Promise<void> {
+    await this.#calls.call(methods.leaseRevoke, { ID: id }, WRITE, ctx);
   }
 
-  async keepAlive(id: LeaseId, limit: Limit): Promise<LeaseRenewal> {
+  async keepAlive(id: LeaseId, ctx: Limit): Promise<LeaseRenewal> {
     const floor = this.#identity.revision;
-    const { response } = await this.#calls.attempt(ASK, limit, this.#keepAlives.renew(id));
+    const { response } = await this.#calls.attempt(ASK, ctx, this.#keepAlives.renew(id));
     const { ttlSeconds, sentAt, revision } = response;
     // A restored etcd still renews the lease, but has lost the keys that were attached after the snapshot.
     if (revision > 0 && revision < floor) {
-      await this.#readRevision(limit).catch((error: unknown) => {
+      await this.#readRevision(ctx).catch((error: unknown) => {
         if (!(error instanceof QuorateError && error.code === "PERMISSION_DENIED")) throw error;
       });
     }
     return { ttlSeconds, sentAt };
   }
 
-  async state(id: LeaseId, withKeys: boolean, limit: Limit): Promise<LeaseState> {
-    const { response } = await this.#calls.call(methods.leaseTimeToLive, { ID: id, keys: withKeys }, ASK, limit);
+  async state(id: LeaseId, withKeys: boolean, ctx: Limit): Promise<LeaseState> {
+    const { response } = await this.#calls.call(methods.leaseTimeToLive, { ID: id, keys: withKeys }, ASK, ctx);
     return {
       id,
       // etcd reports a negative TTL for an overdue lease that it has not revoked yet, and that a new leader would extend.

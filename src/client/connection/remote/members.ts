@@ -74,17 +74,17 @@ export class Members {
    * A member to talk to: the one in use, unless it is among `without`. If nothing better can be had, one that is.
    * @throws QuorateError UNAVAILABLE instead of TIMEOUT if none was reached, else why `limit` is over
    */
-  async reach(limit: Limit, without: ReadonlySet<Member> = NONE): Promise<Connected> {
+  async reach(ctx: Limit, without: ReadonlySet<Member> = NONE): Promise<Connected> {
     for (;;) {
       const found = this.#find(without);
       if (found !== null) return found;
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#waiting.add(resolve);
       try {
-        await limit.race(promise);
+        await ctx.race(promise);
       } catch (error) {
-        if (limit.over?.code === "TIMEOUT" && limit.lastFailure === null) {
-          throw storeErrors.unavailable(limit.what, this.reports());
+        if (ctx.reason?.code === "TIMEOUT" && ctx.lastFailure === null) {
+          throw storeErrors.unavailable(ctx.what, this.reports());
         }
         throw error;
       } finally {

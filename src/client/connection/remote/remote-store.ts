@@ -42,7 +42,7 @@ import type {
   WatchCall,
   WatchRequest,
 } from "../store.ts";
-import { type Limit, Limits } from "./call-deadline.ts";
+import { InFlightCalls, type Limit } from "./call-deadline.ts";
 import { type CallKind, Calls, WRITE } from "./calls.ts";
 import { checkRequest } from "./check-request.ts";
 import { ClusterIdentity } from "./cluster-identity.ts";
@@ -73,7 +73,7 @@ export class RemoteStore implements ObservedStore {
   readonly random: Random;
   readonly diagnostics: Diagnostics | undefined;
   readonly #limits: RemoteLimits;
-  readonly #open: Limits;
+  readonly #inFlight: InFlightCalls;
   readonly #members: Members;
   readonly #freshness = new Freshness();
   readonly #identity = new ClusterIdentity();
@@ -97,7 +97,7 @@ export class RemoteStore implements ObservedStore {
     this.random = random;
     this.diagnostics = options.diagnostics;
     this.#limits = limits;
-    this.#open = new Limits(clock, options.busy);
+    this.#inFlight = new InFlightCalls(clock, options.busy);
     const stateChanged = (state: StoreState): void => {
       tell(this, "quorate:status", () => ({ store: this, state }));
       this.#states.tell(state);
@@ -126,7 +126,7 @@ export class RemoteStore implements ObservedStore {
     this.#routing = new LeaderRouting(members, admission, clock);
     this.#diallerFor = options.diallerFor;
     this.#calls = new Calls({ members, credentials, freshness, clock, random, limits, retried });
-    this.#leases = new Leases(this.#calls, clock, identity, (limit) => this.#readRevision(identity.readableKey, limit));
+    this.#leases = new Leases(this.#calls, clock, identity, (ctx) => this.#readRevision(identity.readableKey, ctx));
     this.#watches = new Watches({
       members,
       credentials,
@@ -134,7 +134,7 @@ export class RemoteStore implements ObservedStore {
       clock,
       random,
       limits,
-      calls: this.#open,
+      inFlight: this.#inFlight,
       checkRevision,
     });
     identity.onChange((reason) => {
@@ -147,61 +147,59 @@ export class RemoteStore implements ObservedStore {
   }
 
   range(request: RangeRequest, options: ReadOptions = {}): Promise<Reply<RangeResult>> {
-    return this.#limited(`get ${shown(request.key)}`, options, (limit) =>
+    return this.#limited(`get ${shown(request.key)}`, options, (ctx) =>
       readAs(options.consistency ?? "linearizable", this.#freshness, this.clock, (serializable) =>
-        this.#reply(methods.range, { ...request, serializable }, serializable ? READ_HERE : READ, limit),
+        this.#reply(methods.range, { ...request, serializable }, serializable ? READ_HERE : READ, ctx),
       ),
     );
   }
 
   put(request: PutRequest, options: CallOptions = {}): Promise<Reply<PutResult>> {
-    return this.#limited(`put ${shown(request.key)}`, options, (limit) =>
-      this.#reply(methods.put, request, WRITE, limit),
-    );
+    return this.#limited(`put ${shown(request.key)}`, options, (ctx) => this.#reply(methods.put, request, WRITE, ctx));
   }
 
   deleteRange(
     request: { readonly key: string; readonly rangeEnd: string; readonly prevKv: boolean },
     options: CallOptions = {},
   ): Promise<Reply<DeleteRangeResult>> {
-    return this.#limited(`delete ${shown(request.key)}`, options, (limit) =>
-      this.#reply(methods.deleteRange, request, WRITE, limit),
+    return this.#limited(`delete ${shown(request.key)}`, options, (ctx) =>
+      this.#reply(methods.deleteRange, request, WRITE, ctx),
     );
   }
 
   txn(request: TxnRequest, options: ReadOptions = {}): Promise<Reply<TxnResult>> {
-    return this.#limited("transaction", options, async (limit) => {
-      if (!isRead(request)) return await this.#reply(methods.txn, request, WRITE, limit);
-      if (!isBare(request)) return await this.#readTxn(request, options, limit);
-      return { ...(await this.#readTxn(withOperation(request), options, limit)), responses: [] };
+    return this.#limited("transaction", options, async (ctx) => {
+      if (!isRead(request)) return await this.#reply(methods.txn, request, WRITE, ctx);
+      if (!isBare(request)) return await this.#readTxn(request, options, ctx);
+      return { ...(await this.#readTxn(withOperation(request), options, ctx)), responses: [] };
     });
   }
 
   compact(revision: number, options: CallOptions = {}): Promise<ResponseHeader> {
-    return this.#limited(`compact ${revision}`, options, async (limit) => {
+    return this.#limited(`compact ${revision}`, options, async (ctx) => {
       const compact = {
         ...methods.compact,
         decode: (bytes: Uint8Array) => ({ header: methods.compact.decode(bytes) }),
       };
-      const { response } = await this.#calls.call(compact, { revision, physical: false }, WRITE, limit);
+      const { response } = await this.#calls.call(compact, { revision, physical: false }, WRITE, ctx);
       return response.header;
     });
   }
 
   grantLease(ttlSeconds: number, id: LeaseId = 0n, options: CallOptions = {}): Promise<LeaseGrant> {
-    return this.#limited("lease grant", options, (limit) => this.#leases.grant(ttlSeconds, id, limit));
+    return this.#limited("lease grant", options, (ctx) => this.#leases.grant(ttlSeconds, id, ctx));
   }
 
   revokeLease(id: LeaseId, options: CallOptions = {}): Promise<void> {
-    return this.#limited(`revocation of lease ${id}`, options, (limit) => this.#leases.revoke(id, limit));
+    return this.#limited(`revocation of lease ${id}`, options, (ctx) => this.#leases.revoke(id, ctx));
   }
 
   keepLeaseAlive(id: LeaseId, options: CallOptions = {}): Promise<LeaseRenewal> {
-    return this.#limited(`renewal of lease ${id}`, options, (limit) => this.#leases.keepAlive(id, limit));
+    return this.#limited(`renewal of lease ${id}`, options, (ctx) => this.#leases.keepAlive(id, ctx));
   }
 
   leaseState(id: LeaseId, withKeys: boolean, options: CallOptions = {}): Promise<LeaseState> {
-    return this.#limited(`state of lease ${id}`, options, (limit) => this.#leases.state(id, withKeys, limit));
+    return this.#limited(`state of lease ${id}`, options, (ctx) => this.#leases.state(id, withKeys, ctx));
   }
 
   watch(request: WatchRequest, options: WatchCall = {}): Watch {
@@ -211,7 +209,7 @@ export class RemoteStore implements ObservedStore {
   /** Lists the cluster's members and asks each for its status, at its advertised client URLs. Needs no quorum. */
   clusterStatus(options: CallOptions = {}): Promise<ClusterStatus> {
     const access = { calls: this.#calls, clock: this.clock, diallerFor: this.#diallerFor };
-    return this.#limited("cluster status", options, (limit) => readClusterStatus(access, limit));
+    return this.#limited("cluster status", options, (ctx) => readClusterStatus(access, ctx));
   }
 
   get clusterGeneration(): number {
@@ -242,7 +240,7 @@ export class RemoteStore implements ObservedStore {
    */
   async connected(options: CallOptions = {}): Promise<void> {
     try {
-      await this.#limited("connect", options, (limit) => this.#members.reach(limit));
+      await this.#limited("connect", options, (ctx) => this.#members.reach(ctx));
     } catch (error) {
       const { cause } = error as Error;
       throw cause instanceof QuorateError && cause.code === "CLUSTER_MISMATCH" ? cause : error;
@@ -263,7 +261,7 @@ export class RemoteStore implements ObservedStore {
   }
 
   #end(reason: Error | null): void {
-    this.#open.close(reason);
+    this.#inFlight.close(reason);
     this.#watches.close(reason);
     this.#leases.close();
     this.#members.close(reason);
@@ -271,8 +269,8 @@ export class RemoteStore implements ObservedStore {
   }
 
   /** A linearizable read made only for its header, from which `ClusterIdentity` learns of a restore. */
-  async #readRevision(key: string, limit: Limit): Promise<void> {
-    await this.#calls.call(methods.range, rangeRequest(key || "\0", { countOnly: true }), READ, limit);
+  async #readRevision(key: string, ctx: Limit): Promise<void> {
+    await this.#calls.call(methods.range, rangeRequest(key || "\0", { countOnly: true }), READ, ctx);
   }
 
   /** `#readRevision` in the background, retried until the cluster responds. */
@@ -285,17 +283,17 @@ export class RemoteStore implements ObservedStore {
         this.clock.after(this.#limits.longestBackOffMs, () => this.#checkRevision(key));
       }
     };
-    this.#limited("revision check", {}, (limit) => this.#readRevision(key, limit)).then(finish, finish);
+    this.#limited("revision check", {}, (ctx) => this.#readRevision(key, ctx)).then(finish, finish);
   }
 
-  async #limited<T>(what: string, given: ReadOptions, run: (limit: Limit) => Promise<T>): Promise<T> {
+  async #limited<T>(what: string, given: ReadOptions, run: (ctx: Limit) => Promise<T>): Promise<T> {
     const options = checkOptions("store", given, is.READ);
-    const limit = this.#open.begin(what, options.timeoutMs ?? this.#limits.timeoutMs, options);
+    const ctx = this.#inFlight.begin(what, options.timeoutMs ?? this.#limits.timeoutMs, options);
     const isHeard = this.diagnostics?.["quorate:call"].hasSubscribers === true;
     try {
-      return await (isHeard ? this.#told(what, run(limit)) : run(limit));
+      return await (isHeard ? this.#told(what, run(ctx)) : run(ctx));
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
@@ -313,10 +311,10 @@ export class RemoteStore implements ObservedStore {
     }
   }
 
-  #readTxn(request: TxnRequest, { consistency }: ReadOptions, limit: Limit): Promise<Reply<TxnResult>> {
+  #readTxn(request: TxnRequest, { consistency }: ReadOptions, ctx: Limit): Promise<Reply<TxnResult>> {
     const wanted = canBeSerializable(request) ? (consistency ?? "linearizable") : "linearizable";
     return readAs(wanted, this.#freshness, this.clock, (serializable) =>
-      this.#reply(methods.txn, withSerializable(request, serializable), serializable ? READ_HERE : READ, limit),
+      this.#reply(methods.txn, withSerializable(request, serializable), serializable ? READ_HERE : READ, ctx),
     );
   }
 
@@ -324,10 +322,10 @@ export class RemoteStore implements ObservedStore {
     method: Method<Request, Headed<Result>>,
     request: Request,
     kind: CallKind,
-    limit: Limit,
+    ctx: Limit,
   ): Promise<Reply<Result>> {
-    checkRequest(request, limit.what);
-    const { response } = await this.#calls.call(method, request, kind, limit);
+    checkRequest(request, ctx.what);
+    const { response } = await this.#calls.call(method, request, kind, ctx);
     this.#term = response.header.raftTerm;
     return { ...response.result, header: response.header };
   }

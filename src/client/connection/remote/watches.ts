@@ -16,7 +16,7 @@ import { CallFailure } from "../channel.ts";
 import { historyLost } from "../cluster-change.ts";
 import { storeErrors } from "../errors.ts";
 import type { WatchCall, WatchRequest } from "../store.ts";
-import type { Limit, Limits } from "./call-deadline.ts";
+import type { InFlightCalls, Limit } from "./call-deadline.ts";
 import { verdictOf } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
@@ -45,7 +45,7 @@ export interface WatchesOptions {
   readonly members: Members;
   readonly credentials: Credentials;
   readonly freshness: Freshness;
-  readonly calls: Limits;
+  readonly inFlight: InFlightCalls;
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: RemoteLimits;
@@ -75,8 +75,8 @@ export class Watches {
 
   /** @throws QuorateError CLOSED, ABORTED */
   add(request: WatchRequest, { signal, background = false }: WatchCall): RemoteWatch {
-    const { freshness, limits, calls } = this.#options;
-    calls.assertOpen(WHAT);
+    const { freshness, limits, inFlight } = this.#options;
+    inFlight.assertOpen(WHAT);
     if (signal?.aborted === true) throw storeErrors.aborted(WHAT, signal.reason);
     check(request);
     const abort = (): void => this.#stop(watch, storeErrors.aborted(WHAT, signal?.reason));
@@ -90,7 +90,7 @@ export class Watches {
         letGo();
       },
     });
-    const letGo = background ? (): void => undefined : calls.hold();
+    const letGo = background ? (): void => undefined : inFlight.hold();
     signal?.addEventListener("abort", abort, { once: true });
     this.#all.add(watch);
     this.#wait([watch]);
@@ -130,24 +130,24 @@ export class Watches {
       .then(() => this.#place())
       .finally(() => {
         this.#placing = false;
-        if (!this.#options.calls.closed && this.#waiting.size > 0) this.#wait([]);
+        if (!this.#options.inFlight.closed && this.#waiting.size > 0) this.#wait([]);
       });
   }
 
   /** Gives every watch that waits a stream. */
   async #place(): Promise<void> {
-    const { calls } = this.#options;
-    if (calls.closed) return;
-    const limit = calls.begin(WHAT, Number.POSITIVE_INFINITY);
+    const { inFlight } = this.#options;
+    if (inFlight.closed) return;
+    const ctx = inFlight.begin(WHAT, Number.POSITIVE_INFINITY);
     try {
-      while (this.#waiting.size > 0 && limit.over === null) {
-        const stream = this.#withRoom() ?? (await this.#open(limit));
+      while (this.#waiting.size > 0 && ctx.reason === null) {
+        const stream = this.#withRoom() ?? (await this.#open(ctx));
         if (stream !== null) this.#fill(stream);
       }
     } catch (error) {
-      if (limit.over === null) this.#failWaiting(error);
+      if (ctx.reason === null) this.#failWaiting(error);
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
@@ -169,13 +169,13 @@ export class Watches {
   }
 
   /** Null: it did not work this time. @throws QuorateError if it never will */
-  async #open(limit: Limit): Promise<WatchStream | null> {
+  async #open(ctx: Limit): Promise<WatchStream | null> {
     const { members, credentials, clock, limits } = this.#options;
-    if (this.#needsPause) await limit.pause(this.#backOff.next());
+    if (this.#needsPause) await ctx.sleep(this.#backOff.next());
     this.#needsPause = false;
     try {
-      const connected = await members.reach(limit);
-      const token = await credentials.tokenFor(connected, limit, Math.max(MIN_LOGIN_MS, limits.timeoutMs));
+      const connected = await members.reach(ctx);
+      const token = await credentials.tokenFor(connected, ctx, Math.max(MIN_LOGIN_MS, limits.timeoutMs));
       // The connection was lost while the token was on its way.
       if (connected.member.connected !== connected) return null;
       const stream = new WatchStream(connected, token, {

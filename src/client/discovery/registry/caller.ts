@@ -10,7 +10,12 @@ import { checkOptions, pick, type Spec } from "../../../shared/arguments/check.t
 import * as is from "../../../shared/arguments/rules.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { hasCode, onceIfZero, Wait, type WaitOptions } from "../../context/operation-context.ts";
+import {
+  type ContextOptions,
+  hasCode,
+  OperationContext,
+  tryOnceIfZeroTimeout,
+} from "../../context/operation-context.ts";
 import { BALANCER, type BalancerOptions, balancer } from "../../placement/balance/balancer.ts";
 import type { Balancer, Picked } from "../../placement/balance/policy.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
@@ -110,8 +115,8 @@ export class Caller implements AsyncDisposable {
    */
   async pick(options: Omit<ServiceCallOptions, "idempotent" | "attempts"> = {}): Promise<Picked<Instance>> {
     options = checkOptions("caller.pick", options, SERVICE_CALL);
-    using wait = this.#wait(onceIfZero(options));
-    return await this.#pick(wait, options.key, new Set());
+    using ctx = this.#context(tryOnceIfZeroTimeout(options));
+    return await this.#pick(ctx, options.key, new Set());
   }
 
   /**
@@ -133,28 +138,28 @@ export class Caller implements AsyncDisposable {
     const { isFailure = () => true } = this.#options;
     const attempts = options.attempts ?? this.#options.attempts ?? DEFAULT_ATTEMPTS;
     const { clock, random } = this.#store;
-    using wait = this.#wait(options);
+    using ctx = this.#context(options);
     const backoff = new Backoff(random);
     const tried = new Set<string>();
     for (let number = 1; ; number++) {
-      const picked = await this.#pick(wait, options.key, tried);
+      const picked = await this.#pick(ctx, options.key, tried);
       const { id } = picked.instance;
       try {
-        const result = await wait.for(make(picked.instance, { number, signal: wait.signal }));
+        const result = await ctx.race(make(picked.instance, { number, signal: ctx.signal }));
         picked.ended({ now: clock.now(), ok: true });
         return result;
       } catch (error) {
         // A caller who has gone away says nothing about the instance.
-        const isGivenUp = wait.over && hasCode(error, "ABORTED");
+        const isGivenUp = ctx.isDone && hasCode(error, "ABORTED");
         picked.ended({ now: clock.now(), ok: isGivenUp || !isFailure(error) });
         const isSafe = options.idempotent === true || certainlyNotArrived(error);
-        if (wait.over || number >= attempts || !isSafe) throw error;
+        if (ctx.isDone || number >= attempts || !isSafe) throw error;
       }
       // All have been tried: begin again, a little later.
       tried.add(id);
       if (this.instances.every((one) => tried.has(one.id))) {
         tried.clear();
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   }
@@ -171,23 +176,27 @@ export class Caller implements AsyncDisposable {
     return this.close();
   }
 
-  #wait(options: WaitOptions): Wait {
+  #context(options: ContextOptions): OperationContext {
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = this.#options;
-    return new Wait(this.#store.clock, { timeoutMs, ...options });
+    return new OperationContext(this.#store.clock, { timeoutMs, ...options });
   }
 
-  async #pick(wait: Wait, key: PlacementKey | undefined, tried: ReadonlySet<string>): Promise<Picked<Instance>> {
+  async #pick(
+    ctx: OperationContext,
+    key: PlacementKey | undefined,
+    tried: ReadonlySet<string>,
+  ): Promise<Picked<Instance>> {
     for (;;) {
       if (this.#error !== null) throw this.#error;
-      wait.check();
+      ctx.throwIfDone();
       const ask = { now: this.#store.clock.now(), isExcluded: ({ id }: Instance) => tried.has(id) };
       const keyed = key === undefined ? {} : { key };
       // The only ones left may be those that were tried: better than none.
       const picked = this.#balancer.pick({ ...ask, ...keyed }) ?? this.#balancer.pick({ now: ask.now, ...keyed });
       if (picked !== null) return picked;
       try {
-        if (this.#instances !== null) wait.beforeBlocking();
-        await wait.held(this.#bell.next);
+        if (this.#instances !== null) ctx.beforeBlocking();
+        await ctx.raceKeepingAlive(this.#bell.next);
       } catch (error) {
         if (!hasCode(error, "TIMEOUT")) throw error;
         throw noInstance(

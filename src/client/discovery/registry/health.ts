@@ -9,7 +9,7 @@ import type { Clock, Scheduled } from "../../../environment.ts";
 import { implementation, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { messageOf } from "../../context/error-message.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 
 /** A periodic check of whether an instance can serve requests. */
 export interface HealthCheck {
@@ -107,13 +107,13 @@ export class Health implements Disposable {
 
   /** Why it failed; "": it passed. */
   async #ask(check: HealthCheck, timeoutMs: number): Promise<string> {
-    using wait = new Wait(this.#clock, { signal: this.#over.signal, timeoutMs });
+    using ctx = new OperationContext(this.#clock, { signal: this.#over.signal, timeoutMs });
     const given = new AbortController();
     try {
-      await wait.for(Promise.resolve(check.probe({ signal: given.signal })));
+      await ctx.race(Promise.resolve(check.probe({ signal: given.signal })));
       return "";
     } catch (error) {
-      if (wait.over) return `no response within ${timeoutMs} ms`;
+      if (ctx.isDone) return `no response within ${timeoutMs} ms`;
       return messageOf(error);
     } finally {
       // What the probe still has open is not needed any more.

@@ -2,7 +2,7 @@
 import { checkOptions, MISPLACED, nested, pick, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { released } from "./errors.ts";
 import { type HealthCheck, healthCheck } from "./health.ts";
 import { checkDescription, type InstanceChange, type InstanceDescription, type InstanceState } from "./instance.ts";
@@ -127,8 +127,8 @@ export class Registration implements AsyncDisposable {
   async release(options?: CallOptions): Promise<void> {
     options = checkOptions("registration.release", options, is.CALL);
     this.#local.finish(released(this.#local.what));
-    using wait = new Wait(this.#local.clock, options);
-    await wait.held(this.#publisher.stopped);
+    using ctx = new OperationContext(this.#local.clock, options);
+    await ctx.raceKeepingAlive(this.#publisher.stopped);
   }
 
   /** Calls `release` with a timeout, and does not throw if it times out. */
@@ -142,10 +142,10 @@ export class Registration implements AsyncDisposable {
 
   async #changed(options?: CallOptions): Promise<void> {
     const version = this.#local.markChanged();
-    using wait = new Wait(this.#local.clock, options);
+    using ctx = new OperationContext(this.#local.clock, options);
     while (!(this.registered && this.#publisher.storedVersion >= version)) {
       if (this.#local.signal.aborted) throw this.#local.signal.reason;
-      await wait.held(this.#local.changes.next);
+      await ctx.raceKeepingAlive(this.#local.changes.next);
     }
   }
 }

@@ -21,7 +21,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions, Store, WatchCall } from "../../connection/store.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { follow } from "../../kv/list-and-watch.ts";
 import {
   comparison,
@@ -139,10 +139,10 @@ export class Services implements ServiceDiscovery {
     options = checkOptions("services.drain", options, is.CALL);
     const key = serviceKey({ service, kind: "instance", id });
     const orderKey = serviceKey({ service, kind: "order", id });
-    using wait = new Wait(this.store.clock, options);
+    using ctx = new OperationContext(this.store.clock, options);
     for (;;) {
       const reads = { compare: [], success: [getOp(key), getOp(orderKey)], failure: [] };
-      const { responses } = await wait.for(this.store.txn(reads, wait.call()));
+      const { responses } = await ctx.race(this.store.txn(reads, ctx.callOptions()));
       const there = rangeAt(responses, 0).kvs[0];
       if (there === undefined) throw noInstance(service, `it has no instance ${JSON.stringify(id)}`);
       const before = rangeAt(responses, 1).kvs[0];
@@ -159,7 +159,7 @@ export class Services implements ServiceDiscovery {
         failure: [],
       };
       // Else somebody was faster: look again.
-      if ((await wait.write("services.drain", () => this.store.txn(request, wait.call()))).succeeded) return;
+      if ((await ctx.raceWrite("services.drain", () => this.store.txn(request, ctx.callOptions()))).succeeded) return;
     }
   }
 

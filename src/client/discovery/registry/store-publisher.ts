@@ -7,7 +7,7 @@ import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, isRetryable, Wait } from "../../context/operation-context.ts";
+import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
 import { comparison, getOp, isAbsent, isCreatedAt, rangeAt } from "../../kv/requests.ts";
 import type { RegistrySession, RegistrySessions } from "../../session/session.ts";
 import { taken } from "./errors.ts";
@@ -41,25 +41,25 @@ export class StorePublisher implements Publisher {
 
   async start(options?: CallOptions): Promise<void> {
     const { clock, random } = this.#sessions.store;
-    using wait = new Wait(clock, options);
+    using ctx = new OperationContext(clock, options);
     const backoff = new Backoff(random);
     for (;;) {
-      const session = await this.#sessions.current(wait.call());
+      const session = await this.#sessions.current(ctx.callOptions());
       try {
-        this.stopped = this.#stay(await this.#enter(session, wait));
+        this.stopped = this.#stay(await this.#enter(session, ctx));
         return;
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         if (!this.#sessions.replaces || session.check()) throw error;
       }
-      await wait.sleep(backoff.next());
+      await ctx.sleep(backoff.next());
     }
   }
 
   /** Creates the key, unless another session owns it. */
-  async #enter(session: RegistrySession, whole: Wait): Promise<Place> {
+  async #enter(session: RegistrySession, outerCtx: OperationContext): Promise<Place> {
     const { clock } = this.#sessions.store;
-    using wait = new Wait(clock, { signal: whole.signal }, session);
+    using ctx = new OperationContext(clock, { signal: outerCtx.signal }, session);
     const before = this.#place?.session.id;
     let found: KeyValue | undefined;
     for (;;) {
@@ -70,7 +70,7 @@ export class StorePublisher implements Publisher {
       const lease = own ? [comparison(this.#key, { lease: before ?? 0n })] : [];
       const mark = { key: this.#key, value: byteStringOfText(encodeRecord(this.#local.record, number)) };
       const request = { compare: [free, ...lease], success: [], failure: [getOp(this.#key)] };
-      const settled = await session.writes.take(request, mark, wait);
+      const settled = await session.writes.take(request, mark, ctx);
       if (settled.applied) {
         return { session, fence: own ? (found?.createRevision ?? 0) : settled.revision, written: number };
       }
@@ -128,17 +128,17 @@ export class StorePublisher implements Publisher {
   /** Retries until the instance is registered again. Returns null if the registration ends first. */
   async #again(): Promise<Place | null> {
     const { clock, random } = this.#sessions.store;
-    using wait = new Wait(clock, { signal: this.#local.signal });
+    using ctx = new OperationContext(clock, { signal: this.#local.signal });
     const backoff = new Backoff(random);
     while (!this.#local.signal.aborted) {
       try {
-        const place = await this.#enter(await this.#sessions.current(wait.call()), wait);
+        const place = await this.#enter(await this.#sessions.current(ctx.callOptions()), ctx);
         this.#local.lastError = null;
         return place;
       } catch (error) {
         this.#failed(error);
       }
-      await wait.sleep(backoff.next()).catch(() => undefined);
+      await ctx.sleep(backoff.next()).catch(() => undefined);
     }
     return null;
   }

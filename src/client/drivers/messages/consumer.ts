@@ -7,7 +7,7 @@ import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { LONGEST_TIMER_MS } from "../../../shared/arguments/times.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import type { MessageConsumer } from "../../work/interfaces.ts";
 import { firstReceive, RECEIVE } from "../../work/option-rules.ts";
 import type { ReceiveOptions } from "../../work/queue/consumer.ts";
@@ -52,13 +52,13 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
 
   async receive(given?: ReceiveOptions): Promise<readonly Message[]> {
     const { max = 1, ...options } = checkOptions("consumer.receive", given, RECEIVE);
-    using wait = new Wait(nodeClock, this.#isStarted ? options : firstReceive(options));
+    using ctx = new OperationContext(nodeClock, this.#isStarted ? options : firstReceive(options));
     for (;;) {
       const taken = this.#take(max);
       if (taken.length > 0 || this.closing) return taken;
       const { promise, resolve } = this.#enlist();
       try {
-        await wait.for(promise);
+        await ctx.race(promise);
       } catch (error) {
         // If this call was already woken for a message, the next receiver takes that message.
         this.#wake(Math.max(0, this.#receivers.indexOf(resolve)));

@@ -97,10 +97,10 @@ export class FakeBackend implements Backend {
     return {
       ...this.lock(name),
       leader,
-      async *watch(wait) {
+      async *watch(ctx) {
         for (;;) {
           yield await leader();
-          await wait.sleep(POLL_MS);
+          await ctx.sleep(POLL_MS);
         }
       },
     };
@@ -146,7 +146,7 @@ export class FakeBackend implements Backend {
         return entry?.id === id;
       });
     return {
-      acquire: async (wait) => {
+      acquire: async (ctx) => {
         for (;;) {
           const { local, remote } = this.#lease();
           const fence = await this.#send(() => {
@@ -156,7 +156,7 @@ export class FakeBackend implements Backend {
           });
           if (fence !== null) return { fence, lease: local };
           if (!blocking) return null;
-          await wait.sleep(POLL_MS);
+          await ctx.sleep(POLL_MS);
         }
       },
       release: async () => void (await ifOwn(() => world.entries.delete(name))),

@@ -1,7 +1,7 @@
 /** What a commit protocol provides for one attempt of a transaction, and the implementation for two-phase commit. */
 
 import type { Store } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { NameParts } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { Party } from "./participant-adapter.ts";
@@ -24,7 +24,7 @@ export interface Ballot {
   readonly parties: readonly Party[];
   /** The work failed and has been rolled back. */
   readonly refused: boolean;
-  readonly wait: Wait;
+  readonly ctx: OperationContext;
   readonly voteTimeoutMs: number;
   /** When the work began, in Unix milliseconds. */
   readonly since: number;
@@ -45,7 +45,7 @@ export function twoPhaseAttempt({ clock, random }: Store, slots: Slots, recovery
   return {
     name: slot.nextName,
     release: () => slots.release(slot),
-    commit: ({ parties, refused, wait, voteTimeoutMs, since }) => {
+    commit: ({ parties, refused, ctx, voteTimeoutMs, since }) => {
       const run = new TwoPhaseRun(
         slot,
         {
@@ -57,7 +57,7 @@ export function twoPhaseAttempt({ clock, random }: Store, slots: Slots, recovery
             refused || slot.home.session.check() ? "aborted" : await recovery.abandon(parts(epoch)),
         },
         parties,
-        { voteTimeoutMs, signal: wait.signal, since },
+        { voteTimeoutMs, signal: ctx.signal, since },
       );
       run.begin();
       return run;

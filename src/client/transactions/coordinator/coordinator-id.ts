@@ -7,7 +7,7 @@ import { Backoff } from "../../connection/backoff.ts";
 import { clusterGeneration } from "../../connection/cluster-change.ts";
 import { isResponseLost } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { malformed } from "../errors.ts";
 import { REALM_KEY } from "./records.ts";
@@ -33,7 +33,7 @@ export class Realm {
   async make(call?: CallOptions): Promise<string> {
     if (this.#known !== null) return this.#known;
     const store = this.#store;
-    using wait = new Wait(store.clock, call);
+    using ctx = new OperationContext(store.clock, call);
     const backoff = new Backoff(store.random);
     const made = store.random.uint64().toString(16).padStart(16, "0");
     for (;;) {
@@ -43,12 +43,12 @@ export class Realm {
           success: [putOp(REALM_KEY, made)],
           failure: [getOp(REALM_KEY)],
         };
-        const { succeeded, responses } = await wait.for(store.txn(request, wait.call()));
+        const { succeeded, responses } = await ctx.race(store.txn(request, ctx.callOptions()));
         return this.#learn(succeeded ? made : (rangeAt(responses, 0).kvs[0]?.value ?? ""));
       } catch (error) {
         // If it was made all the same, the next attempt finds it.
         if (!isResponseLost(error)) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   }

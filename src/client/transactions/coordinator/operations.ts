@@ -12,7 +12,7 @@ import { byteString } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { plain } from "../../kv/codec.ts";
 import { entries } from "../../kv/pages.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
@@ -204,17 +204,19 @@ export class Operations {
   async resolve(name: TransactionName, outcome: Outcome, options: ResolveOptions = {}): Promise<TransactionView> {
     const { note = "", without = [], ...call } = options;
     const parts = await this.#parts(name, call);
-    using wait = new Wait(this.#store.clock, call);
+    using ctx = new OperationContext(this.#store.clock, call);
     const backoff = new Backoff(this.#store.random);
     let lease: LeaseId | null = null;
     let unknown: unknown = null;
     for (let attempt = 1; ; attempt++) {
       try {
-        const recorded = await this.#recorded(name, wait.call());
+        const recorded = await this.#recorded(name, ctx.callOptions());
         if (recorded !== null && recorded !== outcome) throw contradiction(name, recorded);
-        lease ??= (await this.#store.grantLease(KEEP_SECONDS, 0n, wait.call())).id;
-        if (await this.#write(name, parts, outcome, { note, without, lease, isNew: recorded === null }, wait.call())) {
-          return await this.show(name, wait.call());
+        lease ??= (await this.#store.grantLease(KEEP_SECONDS, 0n, ctx.callOptions())).id;
+        if (
+          await this.#write(name, parts, outcome, { note, without, lease, isNew: recorded === null }, ctx.callOptions())
+        ) {
+          return await this.show(name, ctx.callOptions());
         }
       } catch (error) {
         if (hasCode(error, "CONTRADICTION")) throw error;
@@ -224,7 +226,7 @@ export class Operations {
       }
       if (attempt === ATTEMPTS)
         throw unknown ?? invalidArgument(`${name} is being decided by another process: check its state again shortly`);
-      await wait.sleep(backoff.next()).catch((error: unknown) => Promise.reject(unknown ?? error));
+      await ctx.sleep(backoff.next()).catch((error: unknown) => Promise.reject(unknown ?? error));
     }
   }
 

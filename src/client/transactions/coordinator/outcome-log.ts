@@ -7,7 +7,7 @@ import type { Scheduled } from "../../../environment.ts";
 import type { ByteString, LeaseId } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { putRequest } from "../../kv/requests.ts";
 import { AUDIT, type AuditEntry, encodeRecord } from "./records.ts";
 
@@ -56,17 +56,17 @@ export class Archive {
   /** Puts a key that is forgotten after the time for which records are kept. */
   async keep(key: ByteString, value: ByteString, call: CallOptions = {}): Promise<void> {
     const { clock, random } = this.#store;
-    using wait = new Wait(clock, call);
+    using ctx = new OperationContext(clock, call);
     const backoff = new Backoff(random);
     for (let attempt = 1; ; attempt++) {
       try {
-        await this.#store.put(putRequest(key, value, await this.lease(wait.call())), wait.call());
+        await this.#store.put(putRequest(key, value, await this.lease(ctx.callOptions())), ctx.callOptions());
         return;
       } catch (error) {
-        wait.check();
+        ctx.throwIfDone();
         this.retireAfter(error);
         if (attempt === ATTEMPTS || hasCode(error, "CLOSED")) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   }

@@ -78,10 +78,10 @@ export function participantClosed(what: string): QuorateError {
 }
 
 /** What a program, or who called, can act on. @param session to see whether it is lost */
-export function understood(limit: Limit, session: { readonly isLost: boolean }, error: unknown): unknown {
-  if (limit.over !== null) return limit.over;
+export function understood(ctx: Limit, session: { readonly isLost: boolean }, error: unknown): unknown {
+  if (ctx.reason !== null) return ctx.reason;
   if (error instanceof QuorateError) return error;
-  return session.isLost ? unavailable(limit.what, error) : refused(limit.what, error);
+  return session.isLost ? unavailable(ctx.what, error) : refused(ctx.what, error);
 }
 
 const TRANSACTION = /^[a-z0-9-]{1,60}$/;

@@ -7,7 +7,7 @@
 
 import { nodeClock } from "../../../shared/node/clock.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import type { TransactionName, TransactionRecords } from "../participant.ts";
 import { inBatches, RecordBatches, type Replacement } from "../record-batches.ts";
 import { checkTransactionName, permissionDenied, settings } from "./errors.ts";
@@ -88,10 +88,10 @@ export class SqlRecords implements TransactionRecords {
 
   async ready(call: CallOptions): Promise<void> {
     if (this.#isVerified) return;
-    using wait = new Wait(nodeClock, call);
+    using ctx = new OperationContext(nodeClock, call);
     const { table, createTable } = this.#dialect;
     const run = <T>(use: (session: RecordSession) => Promise<T>): Promise<T> =>
-      this.#withSession("reserved", `set up ${table}`, wait.call(), use);
+      this.#withSession("reserved", `set up ${table}`, ctx.callOptions(), use);
     const { exists, grant } = await run((session) => this.#inspect(session));
     try {
       if (!exists) await run((session) => session.write([createTable]));
@@ -126,9 +126,9 @@ export class SqlRecords implements TransactionRecords {
 
   async delete(transactions: readonly TransactionName[], call: CallOptions): Promise<void> {
     for (const transaction of transactions) checkTransactionName(transaction);
-    using wait = new Wait(nodeClock, call);
+    using ctx = new OperationContext(nodeClock, call);
     for (const batch of inBatches(transactions)) {
-      await this.#write([`DELETE FROM ${this.#dialect.table} WHERE ${this.#keys(batch)}`], wait.call());
+      await this.#write([`DELETE FROM ${this.#dialect.table} WHERE ${this.#keys(batch)}`], ctx.callOptions());
     }
   }
 
@@ -166,14 +166,14 @@ export class SqlRecords implements TransactionRecords {
   }
 
   async #write(statements: readonly string[], call: CallOptions, only?: TransactionName): Promise<readonly number[]> {
-    using wait = new Wait(nodeClock, call);
+    using ctx = new OperationContext(nodeClock, call);
     const write = async (session: RecordSession): Promise<readonly number[]> => {
       if (!this.#isVerified) await this.#verify(session);
       return await session.write(statements);
     };
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#withSession("reserved", `write to ${this.#dialect.table}`, wait.call(), write, only);
+        return await this.#withSession("reserved", `write to ${this.#dialect.table}`, ctx.callOptions(), write, only);
       } catch (error) {
         if (attempt < DEADLOCK_ATTEMPTS && this.#dialect.isDeadlock(causeOf(error))) continue;
         // The table may have been dropped, or the server replaced.

@@ -7,10 +7,10 @@ import type { TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { isResponseLost } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { isRetryable, onceIfZero, Wait } from "../../context/operation-context.ts";
+import { isRetryable, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { follow } from "../../kv/list-and-watch.ts";
 import { comparison, getOp, isAbsent, putOp, rangeAt } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import { sagaCompensated, sagaStuck, sagaUnknown } from "./errors.ts";
 import {
   decodeRecord,
@@ -73,18 +73,18 @@ export class SagaHandle<Outputs> {
    */
   async result(options?: CallOptions): Promise<Outputs> {
     options = checkOptions("saga.result", options, is.CALL);
-    using wait = new Wait(this.#store.clock, onceIfZero(options));
+    using ctx = new OperationContext(this.#store.clock, tryOnceIfZeroTimeout(options));
     const { record: key } = this.#place;
-    for await (const { kvs } of follow(this.#store, { key, rangeEnd: "" }, { signal: wait.signal })) {
+    for await (const { kvs } of follow(this.#store, { key, rangeEnd: "" }, { signal: ctx.signal })) {
       const kv = kvs.get(key);
       if (kv === undefined) throw sagaUnknown(this.id);
       const record = decodeRecord(key, kv.value);
       if (record.state === "done") return outputsOf(record) as Outputs;
       if (record.state === "compensated") throw sagaCompensated(this.id, record.reason ?? "");
       if (record.state === "stuck") throw sagaStuck(this.id, record.reason ?? "");
-      wait.beforeBlocking();
+      ctx.beforeBlocking();
     }
-    wait.check();
+    ctx.throwIfDone();
     throw sagaUnknown(this.id);
   }
 
@@ -140,16 +140,16 @@ export function statusOf<Outputs>(id: string, record: SagaRecord, owned: boolean
 
 /** A transaction that does no harm when it is made twice. */
 async function repeated(store: Store, options: CallOptions, request: TxnRequest): Promise<TxnResult> {
-  using wait = clusterWait(store, options);
+  using ctx = clusterContext(store, options);
   const backoff = new Backoff(store.random);
   // One write for the caller: after a lost response, the outcome stays unknown until an attempt is answered.
-  return await wait.write("the cancellation", async () => {
+  return await ctx.raceWrite("the cancellation", async () => {
     for (;;) {
       try {
-        return await store.txn(request, wait.call());
+        return await store.txn(request, ctx.callOptions());
       } catch (error) {
         if (!isRetryable(error) && !isResponseLost(error)) throw error;
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   });

@@ -13,7 +13,7 @@ import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { retryDelayMs } from "../../connection/retry-policy.ts";
 import type { Store } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isAbsent, putOp, rangeRequest } from "../../kv/requests.ts";
 import type { TtlLeases } from "../../session/ttl-leases.ts";
 import type { Ownership } from "../ownership.ts";
@@ -201,24 +201,24 @@ export class Run {
   async #write(record: SagaRecord): Promise<number | null> {
     const { store } = this.#parts;
     const { session } = this.#ownership;
-    using wait = new Wait(store.clock, {}, session);
+    using ctx = new OperationContext(store.clock, {}, session);
     const backoff = new Backoff(store.random, 10, MOST_PAUSE_MS);
     for (;;) {
       try {
-        return await this.#ownership.write(await this.#guarded(record, wait));
+        return await this.#ownership.write(await this.#guarded(record, ctx));
       } catch (error) {
         // What the store refuses for other reasons (no space, no permission) may be mended; nothing was written.
         if (!session.check()) throw error;
         // That of sagas which have ended, before its time: as when the store was restored from a backup.
         if (hasCode(error, "LEASE_NOT_FOUND")) this.#parts.kept.retire();
-        await wait.sleep(backoff.next());
+        await ctx.sleep(backoff.next());
       }
     }
   }
 
   async #guarded(
     record: SagaRecord,
-    wait: Wait,
+    ctx: OperationContext,
   ): Promise<{ compare: readonly Compare[]; success: readonly RequestOp[] }> {
     const { plan, kept } = this.#parts;
     const { active, forward, owner, cancel, record: key } = this.#place;
@@ -228,7 +228,7 @@ export class Run {
     // Here it is decided whether a cancellation came in time.
     const inTime = record.state === "running" || record.state === "done" ? [isAbsent(cancel)] : [];
     if (!isUnderWay(record)) {
-      const lease = record.state === "stuck" ? 0n : await kept.lease(wait);
+      const lease = record.state === "stuck" ? 0n : await kept.lease(ctx);
       const over = [active, forward, owner, cancel].map((one) => deleteOp(one));
       return { compare: [asKnown, ...(wasBehind ? [] : inTime)], success: [putOp(key, value, lease), ...over] };
     }
@@ -245,9 +245,9 @@ export class Run {
   async #cancellation(): Promise<string> {
     const { store } = this.#parts;
     const { fence, key } = this.#ownership;
-    using wait = new Wait(store.clock, {}, this.#ownership.session);
+    using ctx = new OperationContext(store.clock, {}, this.#ownership.session);
     const [owner, cancel] = await Promise.all(
-      [key, this.#place.cancel].map((one) => wait.for(store.range(rangeRequest(one), wait.call()))),
+      [key, this.#place.cancel].map((one) => ctx.race(store.range(rangeRequest(one), ctx.callOptions()))),
     );
     const [reason] = cancel?.kvs ?? [];
     if (owner?.kvs[0]?.createRevision !== fence || reason === undefined) throw lostSaga(this.id);

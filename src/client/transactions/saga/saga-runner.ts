@@ -13,8 +13,8 @@ import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, WatchEvent } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { endOf } from "../../context/background.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { endedPromise } from "../../context/background.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { follow } from "../../kv/list-and-watch.ts";
 import { comparison, isAbsent, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { type Ledger, Ownership } from "../ownership.ts";
@@ -52,7 +52,7 @@ export class Crew {
   constructor(parts: CrewParts) {
     this.#parts = parts;
     this.#backoff = new Backoff(parts.store.random, 100, 5_000);
-    this.ended = endOf(parts.store, this.#follow());
+    this.ended = endedPromise(parts.store, this.#follow());
   }
 
   /** Ids of those that it goes on with. */
@@ -86,11 +86,11 @@ export class Crew {
   /** Takes no more, and lets attempts end; then others go on. @throws QuorateError `TIMEOUT`, `ABORTED`: they were aborted */
   async close(options?: CallOptions): Promise<void> {
     this.#closing = true;
-    using wait = new Wait(this.#parts.store.clock, options);
+    using ctx = new OperationContext(this.#parts.store.clock, options);
     const runs = [...this.#running.values()];
     for (const run of runs) run.leave();
     try {
-      await wait.for(Promise.all(runs.map(({ ended }) => ended)));
+      await ctx.race(Promise.all(runs.map(({ ended }) => ended)));
     } catch (error) {
       for (const run of runs) run.abort(error as QuorateError);
       throw error;
@@ -157,12 +157,12 @@ export class Crew {
 
   async #claim(id: string): Promise<void> {
     const { store, ledger, keys, plan } = this.#parts;
-    using wait = new Wait(store.clock, { signal: this.#stop.signal });
+    using ctx = new OperationContext(store.clock, { signal: this.#stop.signal });
     try {
-      await wait.sleep((store.random.uint32() / 2 ** 32) * JITTER_MS);
+      await ctx.sleep((store.random.uint32() / 2 ** 32) * JITTER_MS);
       const place = keys.of(id);
       if (!this.#isFree(id)) return;
-      const [kv] = (await wait.for(store.range(rangeRequest(place.record), wait.call()))).kvs;
+      const [kv] = (await ctx.race(store.range(rangeRequest(place.record), ctx.callOptions()))).kvs;
       if (kv === undefined) return;
       const record = decodeRecord(place.record, kv.value);
       if (!isUnderWay(record)) return;
@@ -179,7 +179,7 @@ export class Crew {
     } catch (error) {
       if (hasCode(error, "CLOSED")) this.#closing = true;
       if (hasCode(error, "MALFORMED")) this.#unfit.add(id);
-      await wait.sleep(this.#backoff.next()).catch(() => undefined);
+      await ctx.sleep(this.#backoff.next()).catch(() => undefined);
     }
   }
 

@@ -27,7 +27,7 @@ import { period } from "../../../shared/arguments/times.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { identifier } from "../../kv/names.ts";
-import { Stamps } from "../../kv/ordered-ids.ts";
+import { OrderedIds } from "../../kv/ordered-ids.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
 import { Ledger } from "../ownership.ts";
@@ -73,7 +73,7 @@ const MOST_INPUT = MOST_RECORD / 2;
 export interface SagaParts {
   readonly store: Store;
   readonly ledger: Ledger;
-  readonly stamps: Stamps;
+  readonly orderedIds: OrderedIds;
 }
 
 /**
@@ -101,7 +101,7 @@ export class SagaType<Input, Outputs> {
 
   /** Starts a saga. @throws QuorateError `OUTCOME_UNKNOWN`: start it again with the same `id` */
   async start(input: Input, given: StartSagaOptions = {}): Promise<SagaHandle<Outputs>> {
-    const { id = this.parts.stamps.next(), ...options } = checkOptions("saga.start", given, START);
+    const { id = this.parts.orderedIds.next(), ...options } = checkOptions("saga.start", given, START);
     const creating = this.create(id, this.fresh(input));
     const created = await this.parts.ledger.orUnknown(`the saga ${id}`, creating, options);
     return new SagaHandle(this.#store, this.keys, id, !created);
@@ -233,7 +233,7 @@ export class Sagas {
   constructor(sessions: SessionSource, kind = "saga") {
     const { store } = sessions;
     this.#kind = kind;
-    this.#parts = { store, ledger: new Ledger(sessions, `${kind}//w/`), stamps: new Stamps(store) };
+    this.#parts = { store, ledger: new Ledger(sessions, `${kind}//w/`), orderedIds: new OrderedIds(store) };
   }
 
   /**

@@ -20,7 +20,7 @@ import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, Compare, KeyValue, LeaseId, RequestOp, TxnResult } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { isWithin } from "../../kv/key-range.ts";
 import type { KeyRange } from "../../kv/list-and-watch.ts";
 import {
@@ -83,7 +83,7 @@ export class StoreBranch implements Branch<StoreBranch> {
   readonly #participant: string;
   readonly #store: Store;
   readonly #name: TransactionName;
-  readonly #wait: Wait;
+  readonly #ctx: OperationContext;
   readonly #endsAt: number;
   /** What was read, by the revision that made it; 0: there was none. */
   readonly #reads = new Map<ByteString, number>();
@@ -103,7 +103,7 @@ export class StoreBranch implements Branch<StoreBranch> {
     this.#participant = participant;
     this.#store = store;
     this.#name = name;
-    this.#wait = new Wait(store.clock, signal === undefined ? {} : { signal });
+    this.#ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
     this.#endsAt = store.clock.now() + Math.min(timeoutMs ?? LONGEST_LEASE_MS, LONGEST_LEASE_MS);
   }
 
@@ -180,7 +180,7 @@ export class StoreBranch implements Branch<StoreBranch> {
 
   async prepare(call: CallOptions): Promise<PreparedVote> {
     this.#isOver = true;
-    using wait = new Wait(this.#store.clock, call);
+    using ctx = new OperationContext(this.#store.clock, call);
     if (this.#writes.size === 0 && this.#reads.size === 0 && this.#ranges.length === 0) return "readOnly";
     const reads = [...this.#reads.keys()].filter((key) => !this.#writes.has(key));
     const hasRanges = this.#ranges.length > 0;
@@ -192,14 +192,14 @@ export class StoreBranch implements Branch<StoreBranch> {
       putOp(branchKey(this.#name), record),
     ];
     try {
-      await this.#transact(success, wait, [isAbsent(branchKey(this.#name))]);
+      await this.#transact(success, ctx, [isAbsent(branchKey(this.#name))]);
     } catch (error) {
-      if (hasCode(error, "CONFLICT") && (await this.#isPrepared(wait))) {
+      if (hasCode(error, "CONFLICT") && (await this.#isPrepared(ctx))) {
         throw invalidArgument(
           `the store ${this.#participant} is already in this transaction under another name: use only one name`,
         );
       }
-      if (!hasCode(error, "OUTCOME_UNKNOWN") || !(await this.#isPrepared(wait))) throw error;
+      if (!hasCode(error, "OUTCOME_UNKNOWN") || !(await this.#isPrepared(ctx))) throw error;
     }
     void this.#release();
     return "yes";
@@ -207,37 +207,37 @@ export class StoreBranch implements Branch<StoreBranch> {
 
   async commitAlone(call: CallOptions): Promise<void> {
     this.#isOver = true;
-    using wait = new Wait(this.#store.clock, call);
+    using ctx = new OperationContext(this.#store.clock, call);
     const locked = [...this.#held.keys()].map((key) => deleteOp(key));
     const writes = [...this.#writes].map(([key, to]) => (to === null ? deleteOp(key) : putOp(key, to.value, to.lease)));
-    if (writes.length > 0) await this.#transact([...writes, ...locked], wait);
+    if (writes.length > 0) await this.#transact([...writes, ...locked], ctx);
     // What came with one answer was so at one moment.
-    else if (this.#looks > 1) await this.#seenAtOnce(wait);
+    else if (this.#looks > 1) await this.#seenAtOnce(ctx);
     void this.#release();
   }
 
   async rollback(): Promise<void> {
     this.#isOver = true;
-    this.#wait[Symbol.dispose]();
+    this.#ctx[Symbol.dispose]();
     await this.#release();
   }
 
   /** Of a branch that writes nothing: all that it has read was so at one moment. */
-  async #seenAtOnce(wait: Wait): Promise<void> {
+  async #seenAtOnce(ctx: OperationContext): Promise<void> {
     const backoff = new Backoff(this.#store.random, 4, 100);
     const ranges = this.#ranges.map(({ range }) => range);
     for (;;) {
-      const moment = await momentOf(this.#store, this.#reads, ranges, wait.call()).catch((error: unknown) => {
+      const moment = await momentOf(this.#store, this.#reads, ranges, ctx.callOptions()).catch((error: unknown) => {
         throw hasCode(error, "TOO_MANY_OPS") ? this.#tooLarge(this.#reads.size + ranges.length, error) : error;
       });
       if (moment === "as read") return;
       if (moment === "changed") throw this.#changedMeanwhile();
-      await wait.sleep(backoff.next());
+      await ctx.sleep(backoff.next());
     }
   }
 
   /** All that was read is as it was, all that is written is free, and what is held still is: then `success`. */
-  async #transact(success: readonly RequestOp[], wait: Wait, more: readonly Compare[] = []): Promise<void> {
+  async #transact(success: readonly RequestOp[], ctx: OperationContext, more: readonly Compare[] = []): Promise<void> {
     for (;;) {
       const { key, rangeEnd } = prefixRange(RANGES);
       const compare = [
@@ -258,7 +258,7 @@ export class StoreBranch implements Branch<StoreBranch> {
       let result: TxnResult & { readonly header: { readonly revision: number } };
       try {
         // Not raced with the wait: a write that has left is told as such.
-        result = await this.#store.txn(request, wait.call());
+        result = await this.#store.txn(request, ctx.callOptions());
       } catch (error) {
         throw hasCode(error, "TOO_MANY_OPS") ? this.#tooLarge(compare.length, error) : error;
       }
@@ -285,9 +285,9 @@ export class StoreBranch implements Branch<StoreBranch> {
     const backoff = new Backoff(random, 4, 100);
     const { key: ranges, rangeEnd } = prefixRange(RANGES);
     for (;;) {
-      this.#wait.check();
+      this.#ctx.throwIfDone();
       const isWrite = lock !== null && attempt.success.length === 0;
-      const result = await this.#wait.for(
+      const result = await this.#ctx.race(
         this.#store.txn(
           {
             compare: [...attempt.compare, ...unchanged, ...(isWrite ? [this.#noNewRanges()] : [])],
@@ -321,7 +321,7 @@ export class StoreBranch implements Branch<StoreBranch> {
           `${attempt.what} was locked by another transaction for over ${locking?.timeoutMs} ms, possibly in a deadlock`,
         );
       }
-      await this.#wait.sleep(backoff.next());
+      await this.#ctx.sleep(backoff.next());
     }
   }
 
@@ -381,9 +381,9 @@ export class StoreBranch implements Branch<StoreBranch> {
     return [...found.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 
-  async #isPrepared(wait: Wait): Promise<boolean> {
+  async #isPrepared(ctx: OperationContext): Promise<boolean> {
     try {
-      const { kvs } = await wait.for(this.#store.range(rangeRequest(branchKey(this.#name)), wait.call()));
+      const { kvs } = await ctx.race(this.#store.range(rangeRequest(branchKey(this.#name)), ctx.callOptions()));
       return kvs.length > 0;
     } catch {
       return false;
@@ -410,7 +410,7 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 
   #call(): CallOptions {
-    return { signal: this.#wait.signal, timeoutMs: Math.max(1, this.#endsAt - this.#store.clock.now()) };
+    return { signal: this.#ctx.signal, timeoutMs: Math.max(1, this.#endsAt - this.#store.clock.now()) };
   }
 
   #said(key: ByteString): string {

@@ -10,7 +10,7 @@ import { invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { isParticipantName, TRANSACTION_PREFIX } from "../names.ts";
 import type { BranchStatus, Participant, TransactionName, TransactionRecords } from "../participant.ts";
@@ -35,10 +35,10 @@ export class StoreParticipant implements Participant<StoreBranch> {
   }
 
   async commit(transaction: TransactionName, call: CallOptions): Promise<void> {
-    using wait = new Wait(this.store.clock, call);
+    using ctx = new OperationContext(this.store.clock, call);
     const gone = new Set<LeaseId>();
     for (;;) {
-      const kv = await this.#record(transaction, wait);
+      const kv = await this.#record(transaction, ctx);
       if (kv === null) return;
       const record = branchOf(kv);
       const made = [...record.writes].map(([key, to]) =>
@@ -46,25 +46,25 @@ export class StoreParticipant implements Participant<StoreBranch> {
         to === null || gone.has(to.lease) ? deleteOp(key) : putOp(key, to.value, to.lease),
       );
       try {
-        await this.#end(transaction, kv, [...made, ...locks(transaction, record)], wait);
+        await this.#end(transaction, kv, [...made, ...locks(transaction, record)], ctx);
         return;
       } catch (error) {
         if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
         for (const to of record.writes.values())
-          if (to !== null && to.lease !== 0n) await this.#noteIfGone(to.lease, gone, wait);
+          if (to !== null && to.lease !== 0n) await this.#noteIfGone(to.lease, gone, ctx);
       }
     }
   }
 
   async abort(transaction: TransactionName, call: CallOptions): Promise<void> {
-    using wait = new Wait(this.store.clock, call);
-    const kv = await this.#record(transaction, wait);
-    if (kv !== null) await this.#end(transaction, kv, locks(transaction, branchOf(kv)), wait);
+    using ctx = new OperationContext(this.store.clock, call);
+    const kv = await this.#record(transaction, ctx);
+    if (kv !== null) await this.#end(transaction, kv, locks(transaction, branchOf(kv)), ctx);
   }
 
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
-    using wait = new Wait(this.store.clock, call);
-    return (await this.#record(transaction, wait)) === null ? "unknown" : "prepared";
+    using ctx = new OperationContext(this.store.clock, call);
+    return (await this.#record(transaction, ctx)) === null ? "unknown" : "prepared";
   }
 
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
@@ -73,8 +73,8 @@ export class StoreParticipant implements Participant<StoreBranch> {
     return kvs.map((kv) => kv.key.slice(BRANCHES.length));
   }
 
-  async #record(transaction: TransactionName, wait: Wait): Promise<KeyValue | null> {
-    const { kvs } = await wait.for(this.store.range(rangeRequest(branchKey(transaction)), wait.call()));
+  async #record(transaction: TransactionName, ctx: OperationContext): Promise<KeyValue | null> {
+    const { kvs } = await ctx.race(this.store.range(rangeRequest(branchKey(transaction)), ctx.callOptions()));
     return kvs[0] ?? null;
   }
 
@@ -83,14 +83,14 @@ export class StoreParticipant implements Participant<StoreBranch> {
     transaction: TransactionName,
     { createRevision }: KeyValue,
     success: readonly RequestOp[],
-    wait: Wait,
+    ctx: OperationContext,
   ): Promise<void> {
     const compare = [isCreatedAt(branchKey(transaction), createRevision)];
-    await this.store.txn({ compare, success, failure: [] }, wait.call());
+    await this.store.txn({ compare, success, failure: [] }, ctx.callOptions());
   }
 
-  async #noteIfGone(lease: LeaseId, gone: Set<LeaseId>, wait: Wait): Promise<void> {
-    const { ttlSeconds } = await wait.for(this.store.leaseState(lease, false, wait.call()));
+  async #noteIfGone(lease: LeaseId, gone: Set<LeaseId>, ctx: OperationContext): Promise<void> {
+    const { ttlSeconds } = await ctx.race(this.store.leaseState(lease, false, ctx.callOptions()));
     if (ttlSeconds < 0) gone.add(lease);
   }
 }

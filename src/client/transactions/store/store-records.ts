@@ -5,7 +5,7 @@
 
 import type { RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isAbsent, prefixEnd, putOp, rangeRequest } from "../../kv/requests.ts";
 import type { TransactionName, TransactionRecords } from "../participant.ts";
 import { inBatches, RecordBatches, type Replacement } from "../record-batches.ts";
@@ -39,19 +39,19 @@ export class StoreRecords implements TransactionRecords {
   }
 
   async delete(transactions: readonly TransactionName[], call: CallOptions): Promise<void> {
-    using wait = new Wait(this.#store.clock, call);
+    using ctx = new OperationContext(this.#store.clock, call);
     for (const batch of inBatches(transactions)) {
       const success = batch.map((transaction) => deleteOp(recordKey(transaction)));
-      await this.#store.txn({ compare: [], success, failure: [] }, wait.call());
+      await this.#store.txn({ compare: [], success, failure: [] }, ctx.callOptions());
     }
   }
 
   async list(call: CallOptions): Promise<ReadonlyMap<TransactionName, string>> {
-    using wait = new Wait(this.#store.clock, call);
+    using ctx = new OperationContext(this.#store.clock, call);
     const records = new Map<TransactionName, string>();
     const page = { rangeEnd: prefixEnd(RECORDS), limit: PAGE_SIZE };
     for (let from = RECORDS; ; ) {
-      const { kvs, more } = await this.#store.range(rangeRequest(from, page), wait.call());
+      const { kvs, more } = await this.#store.range(rangeRequest(from, page), ctx.callOptions());
       for (const { key, value } of kvs) {
         records.set(key.slice(RECORDS.length), value);
         from = `${key}\0`;

@@ -10,7 +10,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
 import { bytesOf } from "../../../shared/wire/byte-string.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import type { Encoded } from "../../kv/codec.ts";
 import type { Kv } from "../../kv/kv.ts";
 import { keyPart, namePrefix } from "../../kv/names.ts";
@@ -78,7 +78,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
       const parts = await partsOfKey(key);
       const { branch, operation, undoes } = parts;
       const rowOf = (which: string): Uint8Array => bytesOf(`${prefix}${keyPart(branch, "a branch")}/${which}`);
-      using wait = new Wait(store.clock, options);
+      using ctx = new OperationContext(store.clock, options);
       const pass = async (tx: Transaction<Encoded, string>, lease: LeaseId): Promise<Passed<T>> => {
         const read = async (which: string): Promise<Row | null> => {
           const entry = await tx.get(rowOf(which));
@@ -101,7 +101,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         return { did: "done", result };
       };
       const attempt = async (): Promise<Passed<T>> => {
-        const lease = await kept.lease(wait);
+        const lease = await kept.lease(ctx);
         return await kv.transaction((tx) => pass(tx, lease), options);
       };
       try {

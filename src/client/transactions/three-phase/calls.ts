@@ -2,7 +2,7 @@
 
 import type { Clock, Random } from "../../../environment.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 
 /** All that three-phase commit needs from its process. */
 export interface Ports {
@@ -19,6 +19,6 @@ export async function callWithin<T>(
   timeoutMs: number,
   send: (call: CallOptions) => Promise<T>,
 ): Promise<T> {
-  using wait = new Wait(clock, { timeoutMs, what: `participant ${participant}` });
-  return await wait.for(send({ timeoutMs }));
+  using ctx = new OperationContext(clock, { timeoutMs, what: `participant ${participant}` });
+  return await ctx.race(send({ timeoutMs }));
 }

@@ -69,10 +69,10 @@ export class CoordinatorRun implements Commit {
 
   async #decision(): Promise<Ending> {
     const { driver } = this;
-    const { wait } = this.#ballot;
+    const { ctx } = this.#ballot;
     let cause: unknown = null;
     try {
-      await wait.held(driver.decided);
+      await ctx.raceKeepingAlive(driver.decided);
     } catch (reason) {
       cause = reason;
       driver.abandon();

@@ -1,6 +1,6 @@
 /** Starts a client's three-phase transactions. They need no session, and write no decision to its cluster. */
 
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import type { Attempt, Ballot, Commit } from "../coordinator/attempt.ts";
 import type { Realm } from "../coordinator/coordinator-id.ts";
 import type { Archive } from "../coordinator/outcome-log.ts";
@@ -30,14 +30,14 @@ export class ThreePhaseCoordinator {
     this.#deletions = new Deletions(ports.clock);
   }
 
-  async begin(wait: Wait): Promise<Attempt> {
-    const realm = await this.#realm.make(wait.call());
+  async begin(ctx: OperationContext): Promise<Attempt> {
+    const realm = await this.#realm.make(ctx.callOptions());
     this.#id ??= this.#ports.random.uint64();
     this.#count += 1;
     const name = threePhaseName(realm, this.#id, this.#count);
     return {
       name,
-      admit: (participant) => wait.for(recordsOf(participant).ready(wait.call())),
+      admit: (participant) => ctx.race(recordsOf(participant).ready(ctx.callOptions())),
       commit: (ballot) => this.#commit(name, ballot),
     };
   }
@@ -74,20 +74,20 @@ export class ThreePhaseCoordinator {
 }
 
 /** Failed work is already rolled back, and a sole participant commits in one phase. */
-function withoutVoting({ parties, refused, wait, voteTimeoutMs }: Ballot): Commit {
+function withoutVoting({ parties, refused, ctx, voteTimeoutMs }: Ballot): Commit {
   const votes: Record<string, RecordedVote> = Object.fromEntries(parties.map(({ name }) => [name, "none"]));
   const decide = async (): Promise<Ending> => {
     const [party] = parties;
     if (refused || party === undefined) return { outcome: "aborted", cause: null };
     try {
-      await party.commitAlone({ signal: wait.signal, timeoutMs: voteTimeoutMs });
+      await party.commitAlone({ signal: ctx.signal, timeoutMs: voteTimeoutMs });
       votes[party.name] = "yes";
       return { outcome: "committed", cause: null };
     } catch (error) {
       if (hasCode(error, "OUTCOME_UNKNOWN")) return { outcome: "unknown", cause: error };
       votes[party.name] = "no";
       party.abort({ timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined);
-      return { outcome: "aborted", cause: voteFailure(error, wait.signal) };
+      return { outcome: "aborted", cause: voteFailure(error, ctx.signal) };
     }
   };
   const decided = decide();

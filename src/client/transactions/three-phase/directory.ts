@@ -1,7 +1,7 @@
 /** Finds and calls participants by name, for the duration of one recovery pass or operator request. */
 
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { isThreePhase, KV } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
@@ -27,11 +27,11 @@ export class Directory {
   readonly context: RecoveryContext;
   /** Participants that have timed out. Further calls fail at once, so that each costs a pass only one timeout. */
   readonly #timedOut = new Map<string, unknown>();
-  readonly #wait: Wait;
+  readonly #ctx: OperationContext;
 
-  constructor(context: RecoveryContext, wait: Wait) {
+  constructor(context: RecoveryContext, ctx: OperationContext) {
     this.context = context;
-    this.#wait = wait;
+    this.#ctx = ctx;
   }
 
   /** The registered participants that support three-phase commit. */
@@ -82,9 +82,9 @@ export class Directory {
     const participant = participants.get(to);
     if (participant === undefined) throw unregistered(subject, to);
     if (this.#timedOut.has(to)) throw this.#timedOut.get(to);
-    this.#wait.check();
+    this.#ctx.throwIfDone();
     try {
-      return await this.#wait.for(callWithin(clock, to, callTimeoutMs, (call) => send(participant, call)));
+      return await this.#ctx.race(callWithin(clock, to, callTimeoutMs, (call) => send(participant, call)));
     } catch (error) {
       if (hasCode(error, "TIMEOUT")) this.#timedOut.set(to, error);
       throw error;

@@ -3,7 +3,7 @@
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { Closing } from "../closing.ts";
 import { RESOLVE, type ResolveOptions, type TransactionView } from "../coordinator/operations.ts";
 import type { Recovered } from "../coordinator/recovery.ts";
@@ -78,8 +78,12 @@ export class ThreePhaseRecovery implements AsyncDisposable {
    * transaction without a reachable majority stays in doubt, and is reported in `errors`.
    */
   async recover(options?: CallOptions): Promise<Recovered> {
-    using wait = new Wait(this.#context.clock, checkOptions("recovery.recover", options, is.CALL), this.#closing);
-    const { listErrors, errors, ...counts } = await wait.held(this.#sweeper.pass(wait));
+    using ctx = new OperationContext(
+      this.#context.clock,
+      checkOptions("recovery.recover", options, is.CALL),
+      this.#closing,
+    );
+    const { listErrors, errors, ...counts } = await ctx.raceKeepingAlive(this.#sweeper.pass(ctx));
     return { ...counts, errors: [...new Set([...listErrors, ...errors])] };
   }
 
@@ -113,9 +117,11 @@ export class ThreePhaseRecovery implements AsyncDisposable {
     is.text(name, "recovery.resolve", "name");
     is.oneOf("committed", "aborted")(outcome, "recovery.resolve", "outcome");
     const checked = checkOptions("recovery.resolve", options, RESOLVE);
-    using wait = new Wait(this.#context.clock, checked, this.#closing);
-    const operations = new ThreePhaseOperations(new Directory(this.#context, wait));
-    return await wait.write(`resolve ${name}`, () => wait.held(operations.resolve(name, outcome, checked)));
+    using ctx = new OperationContext(this.#context.clock, checked, this.#closing);
+    const operations = new ThreePhaseOperations(new Directory(this.#context, ctx));
+    return await ctx.raceWrite(`resolve ${name}`, () =>
+      ctx.raceKeepingAlive(operations.resolve(name, outcome, checked)),
+    );
   }
 
   /** Stops recovery. The participants stay open. */
@@ -131,7 +137,7 @@ export class ThreePhaseRecovery implements AsyncDisposable {
     call: CallOptions | undefined,
     action: (operations: ThreePhaseOperations) => Promise<T>,
   ): Promise<T> {
-    using wait = new Wait(this.#context.clock, call, this.#closing);
-    return await wait.held(action(new ThreePhaseOperations(new Directory(this.#context, wait))));
+    using ctx = new OperationContext(this.#context.clock, call, this.#closing);
+    return await ctx.raceKeepingAlive(action(new ThreePhaseOperations(new Directory(this.#context, ctx))));
   }
 }

@@ -1,7 +1,7 @@
 /** Finds the three-phase transactions that need recovery, once or at intervals. */
 
 import type { Scheduled } from "../../../environment.ts";
-import { type Ending, Wait } from "../../context/operation-context.ts";
+import { type EndSignal, OperationContext } from "../../context/operation-context.ts";
 import { eachOf, type Recovered } from "../coordinator/recovery.ts";
 import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
@@ -30,13 +30,13 @@ export interface Swept extends Recovered {
 
 export class Sweeper {
   readonly #context: RecoveryContext;
-  readonly #closing: Ending;
+  readonly #closing: EndSignal;
   /** When background passes first saw each transaction that is in doubt. */
   #firstSeen = new Map<TransactionName, number>();
   #timer: Scheduled | null = null;
   #nextExpiryAt = 0;
 
-  constructor(context: RecoveryContext, closing: Ending) {
+  constructor(context: RecoveryContext, closing: EndSignal) {
     this.#context = context;
     this.#closing = closing;
   }
@@ -49,8 +49,8 @@ export class Sweeper {
   }
 
   /** Recovers every transaction in doubt now, and deletes expired records. Never rejects. */
-  pass(wait: Wait): Promise<Swept> {
-    return this.#pass(wait, () => true, true);
+  pass(ctx: OperationContext): Promise<Swept> {
+    return this.#pass(ctx, () => true, true);
   }
 
   #plan(delayMs: number, schedule: Schedule): void {
@@ -59,7 +59,7 @@ export class Sweeper {
 
   async #backgroundPass(schedule: Schedule): Promise<void> {
     const { clock } = this.#context;
-    using wait = new Wait(clock, {}, this.#closing);
+    using ctx = new OperationContext(clock, {}, this.#closing);
     const seen = new Map<TransactionName, number>();
     let nextDueAt = Number.POSITIVE_INFINITY;
     const isDue = (name: TransactionName): boolean => {
@@ -71,8 +71,8 @@ export class Sweeper {
     };
     const expire = clock.now() >= this.#nextExpiryAt;
     if (expire) this.#nextExpiryAt = clock.now() + EXPIRY_INTERVAL_MS;
-    const { errors, listErrors } = await this.#pass(wait, isDue, expire);
-    if (wait.over) return;
+    const { errors, listErrors } = await this.#pass(ctx, isDue, expire);
+    if (ctx.isDone) return;
     this.#firstSeen = seen;
     this.#plan(Math.min(schedule.sweepMs, Math.max(1, nextDueAt - clock.now())), schedule);
     for (const error of [...listErrors, ...errors]) {
@@ -81,8 +81,8 @@ export class Sweeper {
     }
   }
 
-  async #pass(wait: Wait, isDue: (name: TransactionName) => boolean, expire: boolean): Promise<Swept> {
-    const directory = new Directory(this.#context, wait);
+  async #pass(ctx: OperationContext, isDue: (name: TransactionName) => boolean, expire: boolean): Promise<Swept> {
+    const directory = new Directory(this.#context, ctx);
     const runs: Termination[] = [];
     const latest = new Map<TransactionName, Termination>();
     const inDoubt = new Set<TransactionName>();

@@ -10,7 +10,7 @@
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { Store } from "../../connection/store.ts";
-import { isRetryable, type Wait } from "../../context/operation-context.ts";
+import { isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import { getOp, prefixRange } from "../../kv/requests.ts";
 import { queueFull } from "../errors.ts";
 
@@ -43,17 +43,17 @@ export class Room {
    * @param isPatient waits for room
    * @throws QuorateError `QUEUE_FULL`; what ends the wait
    */
-  async take(wait: Wait, isPatient: boolean): Promise<void> {
+  async take(ctx: OperationContext, isPatient: boolean): Promise<void> {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return;
     if (this.#store.clock.now() - this.#countedAt > FRESH_MS) this.#free = 0;
     const backoff = new Backoff(this.#store.random, 10, 500);
     while (this.#free === 0) {
-      const isFull = await this.#isFull(wait, isPatient);
+      const isFull = await this.#isFull(ctx, isPatient);
       // Others who waited for the count may have taken what it found: then there is more to be found.
       if (!isFull) continue;
       if (!isPatient) throw queueFull(this.#what, this.#maxLength);
-      wait.beforeBlocking();
-      await wait.sleep(backoff.next());
+      ctx.beforeBlocking();
+      await ctx.sleep(backoff.next());
     }
     this.#free -= 1;
     this.#underWay += 1;
@@ -76,11 +76,11 @@ export class Room {
   }
 
   /** Who waits for room also waits for a store that cannot be reached. */
-  async #isFull(wait: Wait, isPatient: boolean): Promise<boolean> {
+  async #isFull(ctx: OperationContext, isPatient: boolean): Promise<boolean> {
     try {
-      return await wait.for(this.#count());
+      return await ctx.race(this.#count());
     } catch (error) {
-      if (!isPatient || wait.over || !isRetryable(error)) throw error;
+      if (!isPatient || ctx.isDone || !isRetryable(error)) throw error;
       return true;
     }
   }

@@ -4,21 +4,21 @@
  */
 import type { QuorateError } from "../../../errors.ts";
 import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
-import { Handlers } from "../../context/listeners.ts";
-import type { Ending } from "../../context/operation-context.ts";
+import { Listeners } from "../../context/listeners.ts";
+import type { EndSignal } from "../../context/operation-context.ts";
 import { deleteOp, isCreatedAt } from "../../kv/requests.ts";
 import type { Session } from "../../session/session.ts";
 import type { Combiner, Step, Stepped } from "../../session/txn-batcher.ts";
 import { fenced } from "../errors.ts";
 
-export class Claim implements Ending {
+export class Claim implements EndSignal {
   readonly key: ByteString;
   readonly fence: number;
   /** For people. */
   readonly what: string;
   readonly #combiner: Combiner;
   readonly #forget: () => void;
-  readonly #handlers = new Handlers();
+  readonly #handlers = new Listeners();
   #reason: (() => QuorateError) | null = null;
   #error: QuorateError | null = null;
 

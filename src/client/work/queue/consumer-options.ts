@@ -2,7 +2,7 @@ import type { Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { pollInterval, prefetchCount } from "../option-rules.ts";
 import type { Layout } from "./layout.ts";
@@ -42,5 +42,5 @@ export interface ConsumerParts<T> {
   /** The number of the last attempt, whoever counts. */
   readonly lastAttempt: number;
   /** Sees to it that the queue is as this program takes it to be. */
-  readonly agree: (wait: Wait) => Promise<void>;
+  readonly agree: (ctx: OperationContext) => Promise<void>;
 }

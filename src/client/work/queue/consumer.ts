@@ -12,7 +12,7 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { reasonOf } from "../../context/error-message.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { comparison, putOp } from "../../kv/requests.ts";
 import type { Session } from "../../session/session.ts";
 import { MAX_STEPS, sharedCombiner } from "../../session/txn-batcher.ts";
@@ -139,11 +139,11 @@ export class Consumer<T> implements AsyncDisposable {
     this.#start();
     let ready = this.#takeReady(max);
     if (ready.length > 0) return ready;
-    using wait = new Wait(this.#clock, call);
+    using ctx = new OperationContext(this.#clock, call);
     while (ready.length === 0) {
       if (this.#failure !== null) throw this.#failure;
       if (this.closing) return [];
-      await this.#turn(wait);
+      await this.#turn(ctx);
       ready = this.#takeReady(max);
     }
     return ready;
@@ -214,15 +214,15 @@ export class Consumer<T> implements AsyncDisposable {
     const backoff = new Backoff(sessions.store.random);
     const watching = this.#watch();
     while (!this.#closing.signal.aborted && this.#failure === null) {
-      using wait = new Wait(this.#clock, { signal: this.#closing.signal });
+      using ctx = new OperationContext(this.#clock, { signal: this.#closing.signal });
       try {
-        await agree(wait);
-        await this.#runIn(await sessions.current(wait.call()));
+        await agree(ctx);
+        await this.#runIn(await sessions.current(ctx.callOptions()));
         backoff.reset();
       } catch (error) {
         if (this.#closing.signal.aborted) break;
         if (isHopeless(error)) this.#failure = error;
-        else await wait.sleep(backoff.next()).catch(() => undefined);
+        else await ctx.sleep(backoff.next()).catch(() => undefined);
       }
     }
     this.#closing.abort();
@@ -237,27 +237,27 @@ export class Consumer<T> implements AsyncDisposable {
     const self = `${session.id.toString(16)}.${session.nextNumber()}`;
     const combiner = sharedCombiner(store, session, layout.writers);
     const search = new Search(combiner, layout, this.#lanes, self, this.#pause);
-    using wait = new Wait(this.#clock, { signal: this.#closing.signal }, session);
+    using ctx = new OperationContext(this.#clock, { signal: this.#closing.signal }, session);
     const inbox = new Inbox(combiner, layout, self, (message) => {
       this.#handedOff = Promise.all([this.#handedOff, this.#accept([message])]).then(() => undefined);
     });
     const joined = await search.join(this.#prefetch);
     this.#lanes.wakeAll(this.#clock.now());
     try {
-      while (!wait.over) {
+      while (!ctx.isDone) {
         if (this.#pause.isPaused) {
           await this.#giveBack();
-          await this.#pause.untilResumed(this.#polling.intervalMs, wait);
+          await this.#pause.untilResumed(this.#polling.intervalMs, ctx);
           this.#lanes.wakeAll(this.#clock.now());
         }
         const want = this.#isStuck ? 0 : this.#prefetch - this.#held;
         // Not for each message alone, unless somebody waits for it.
         if (want <= 0 || (this.#ready.length > 0 && want < this.#prefetch / 4)) {
-          await this.#change(wait);
+          await this.#change(ctx);
           continue;
         }
         const wakeups = this.#wakeups;
-        const looking = search.claim(Math.min(want, MAX_STEPS), wait);
+        const looking = search.claim(Math.min(want, MAX_STEPS), ctx);
         // What was claimed is known also when the wait is over first: it must be given back.
         const accepted = looking.then(({ claimed }) => this.#accept(claimed));
         this.#looking = accepted.catch(() => undefined);
@@ -265,13 +265,13 @@ export class Consumer<T> implements AsyncDisposable {
         await accepted;
         inbox.recordClaims(claimed.length);
         if (nextDue !== null && nextDue <= this.#clock.wallClock()) {
-          if ((await promote(store, layout, combiner, wait)) > 0) continue;
+          if ((await promote(store, layout, combiner, ctx)) > 0) continue;
         }
         // Handlers start before the next search is prepared.
         if (claimed.length > 0) await new Promise<void>((resolve) => this.#clock.soon(resolve));
         else if (wakeups === this.#wakeups && !this.#pause.isPaused) {
           if (this.#receivers.length > 0 && this.#parts.lastAttempt > 1) inbox.offer(this.#lanes.idle());
-          await this.#idle(nextDue, wait);
+          await this.#idle(nextDue, ctx);
         }
       }
     } finally {
@@ -321,8 +321,8 @@ export class Consumer<T> implements AsyncDisposable {
 
   /** Waits until no other last attempt is starting in this client. Call the result when the attempt has ended. */
   async #isolate(claim: Claim): Promise<() => void> {
-    using wait = new Wait(this.#clock, { signal: this.#closing.signal }, claim);
-    return await turnIn(claim.session, this.#clock, wait);
+    using ctx = new OperationContext(this.#clock, { signal: this.#closing.signal }, claim);
+    return await turnIn(claim.session, this.#clock, ctx);
   }
 
   #runLine(line: Extract<Claimed, { type: "line" }>): void {
@@ -443,10 +443,10 @@ export class Consumer<T> implements AsyncDisposable {
   }
 
   /** Until something came, is due, may be taken from others, or it is time to look. */
-  async #idle(nextDue: number | null, wait: Wait): Promise<void> {
+  async #idle(nextDue: number | null, ctx: OperationContext): Promise<void> {
     const timer = this.#clock.after(this.#polling.nextDelayMs(nextDue), () => this.#resume?.());
     try {
-      await this.#change(wait);
+      await this.#change(ctx);
     } finally {
       timer.cancel();
     }
@@ -454,22 +454,22 @@ export class Consumer<T> implements AsyncDisposable {
   }
 
   /** Until the search has something to do. */
-  async #change(wait: Wait): Promise<void> {
+  async #change(ctx: OperationContext): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#resume = resolve;
     try {
-      await wait.for(promise);
+      await ctx.race(promise);
     } finally {
       this.#resume = null;
     }
   }
 
   /** Until it is a receiver's turn. */
-  async #turn(wait: Wait): Promise<void> {
+  async #turn(ctx: OperationContext): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#addReceiver(resolve);
     try {
-      await wait.for(promise);
+      await ctx.race(promise);
     } catch (error) {
       const at = this.#receivers.indexOf(resolve);
       if (at >= 0) this.#receivers.splice(at, 1);

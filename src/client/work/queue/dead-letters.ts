@@ -7,10 +7,10 @@ import type { ByteString, KeyValue, RangeRequest } from "../../../shared/wire/kv
 import type { ReadOptions } from "../../connection/store.ts";
 import { bytes } from "../../kv/codec.ts";
 import { keyPart } from "../../kv/names.ts";
-import { Stamps } from "../../kv/ordered-ids.ts";
+import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { entries } from "../../kv/pages.ts";
 import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { Combiner } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
@@ -68,16 +68,16 @@ export class DeadLetters<T> {
     messageId(token, "deadLetters.replay", "token");
     const { store } = this.#sessions;
     const key = this.#layout.dead(token);
-    using wait = clusterWait(store);
-    const combiner = new Combiner(store, await this.#sessions.current(wait.call()), this.#layout.writers, 1);
-    const stamps = new Stamps(store);
+    using ctx = clusterContext(store);
+    const combiner = new Combiner(store, await this.#sessions.current(ctx.callOptions()), this.#layout.writers, 1);
+    const orderedIds = new OrderedIds(store);
     for (;;) {
       const kv = (await store.range(rangeRequest(key))).kvs[0];
       if (kv === undefined) return false;
       const { envelope, payload } = decodeStored(kv.key, kv.value);
       const { dead: _, ...alive } = envelope;
       const part = alive.k === undefined ? null : keyPart(alive.k, "a message's key");
-      const entry = entryOf(this.#layout, alive, part, stamps.next(), token, 0);
+      const entry = entryOf(this.#layout, alive, part, orderedIds.next(), token, 0);
       const stepped = await combiner.add(
         {
           request: {
@@ -87,10 +87,10 @@ export class DeadLetters<T> {
           },
           marks: entry.marks,
         },
-        wait,
+        ctx,
       );
       if (stepped.succeeded) return true;
-      isCrowded(stepped, stamps);
+      isCrowded(stepped, orderedIds);
     }
   }
 
@@ -101,8 +101,8 @@ export class DeadLetters<T> {
     const key = this.#layout.dead(token);
     const kv = (await store.range(rangeRequest(key))).kvs[0];
     if (kv === undefined) return false;
-    using wait = clusterWait(store);
-    const combiner = new Combiner(store, await this.#sessions.current(wait.call()), this.#layout.writers, 1);
+    using ctx = clusterContext(store);
+    const combiner = new Combiner(store, await this.#sessions.current(ctx.callOptions()), this.#layout.writers, 1);
     const { envelope } = decodeStored(kv.key, kv.value);
     const { succeeded } = await combiner.add(
       {
@@ -112,7 +112,7 @@ export class DeadLetters<T> {
           failure: [],
         },
       },
-      wait,
+      ctx,
     );
     return succeeded;
   }

@@ -3,7 +3,7 @@
  * were in the hands of the same dead, only the one that kills again is counted for it.
  */
 import type { Clock } from "../../../environment.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { Session } from "../../session/session.ts";
 
 /** One that its program has survived for so long lets the next one begin; ms. */
@@ -13,12 +13,12 @@ const PROBATION_MS = 5_000;
 const turns = new WeakMap<Session, Promise<void>>();
 
 /** Resolves when it may begin; the result is to be called when it has ended. @throws QuorateError what ended the wait */
-export async function turnIn(session: Session, clock: Clock, wait: Wait): Promise<() => void> {
+export async function turnIn(session: Session, clock: Clock, ctx: OperationContext): Promise<() => void> {
   const before = turns.get(session) ?? Promise.resolve();
   const { promise: over, resolve: end } = Promise.withResolvers<void>();
   turns.set(session, over);
   try {
-    await wait.for(before);
+    await ctx.race(before);
   } catch (error) {
     void before.then(end);
     throw error;

@@ -9,7 +9,7 @@
 
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { begin, begunBefore, begunTimes, type ClaimedLine } from "./claimer.ts";
 import type { Ended, Found } from "./delivery.ts";
@@ -47,12 +47,12 @@ export interface Taker {
 export async function runLine(store: Store, layout: Layout, line: ClaimedLine, taker: Taker): Promise<void> {
   const { claim, lane, part } = line;
   const { key, rangeEnd } = prefixRange(layout.line(lane, part));
-  using wait = new Wait(store.clock, {}, claim);
+  using ctx = new OperationContext(store.clock, {}, claim);
   let count = 0;
   let endIsolation = null as (() => void) | null;
   try {
     while (claim.held) {
-      const kvs = await wait.for(claim.read(rangeRequest(key, { rangeEnd, limit: PAGE })));
+      const kvs = await ctx.race(claim.read(rangeRequest(key, { rangeEnd, limit: PAGE })));
       for (const kv of kvs) {
         // What is behind one that stays must not come before it.
         if (taker.isClosing() || count >= SHARE || !(await deliverUntilGone(kv))) return;
@@ -109,12 +109,12 @@ export async function runLine(store: Store, layout: Layout, line: ClaimedLine, t
       }
       const { promise, resolve } = Promise.withResolvers<Ended>();
       await taker.deliver({ found, begun, fence }, resolve);
-      const ended = await wait.for(promise);
+      const ended = await ctx.race(promise);
       endIsolation?.();
       if (ended === "gone") return true;
       if (ended === "back" || ended.againInMs === 0) continue;
       taker.rest();
-      await wait.sleep(ended.againInMs);
+      await ctx.sleep(ended.againInMs);
       if (!taker.wakes()) return false;
     }
     return false;

@@ -5,7 +5,7 @@
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 
 export class PauseState {
@@ -29,14 +29,14 @@ export class PauseState {
     if (!isPaused) this.#onResume?.();
   }
 
-  async untilResumed(pollMs: number, wait: Wait): Promise<void> {
+  async untilResumed(pollMs: number, ctx: OperationContext): Promise<void> {
     while (this.#isPaused) {
-      const { count } = await wait.for(this.#store.range(rangeRequest(this.#key), wait.call()));
+      const { count } = await ctx.race(this.#store.range(rangeRequest(this.#key), ctx.callOptions()));
       if (count === 0 || !this.#isPaused) return this.observe(false);
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#onResume = resolve;
       const timer = this.#store.clock.after(pollMs, resolve);
-      await wait.for(promise).finally(() => timer.cancel());
+      await ctx.race(promise).finally(() => timer.cancel());
     }
   }
 }

@@ -4,9 +4,9 @@ import { checkOptions, MISPLACED, type Spec } from "../../../shared/arguments/ch
 import * as is from "../../../shared/arguments/rules.ts";
 import { type RetryPolicy, retryDelayMs, retryPolicy } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { endOf, type WorkHost } from "../../context/background.ts";
+import { type BackgroundHost, endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { endsDelivery } from "../errors.ts";
 import { Pace } from "./adaptive-prefetch.ts";
 import type { ConsumerOptions } from "./consumer.ts";
@@ -44,7 +44,7 @@ export interface Source<Message> extends AsyncIterable<Message> {
 
 /** Runs a handler for each message of a queue or consumer group until `drain()` is called. */
 export class Processor<T, Message extends Handled = Delivery<T>> implements AsyncDisposable {
-  readonly #host: WorkHost;
+  readonly #host: BackgroundHost;
   readonly #consumer: Source<Message>;
   readonly #handle: (message: Message) => Promise<unknown>;
   readonly #options: ProcessorOptions & { readonly attempts: number };
@@ -55,7 +55,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
 
   /** @internal Queues and groups make them. */
   constructor(
-    host: WorkHost,
+    host: BackgroundHost,
     consumer: Source<Message>,
     handle: (message: Message) => Promise<unknown>,
     options: ProcessorOptions & { readonly attempts: number },
@@ -68,14 +68,14 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     const aim = options.prefetch === undefined ? consumer.aim?.bind(consumer) : undefined;
     this.#pace = aim === undefined ? null : new Pace(host.clock, { concurrency, least: 2 * concurrency }, aim);
     const runs = Array.from({ length: concurrency }, () => this.#run());
-    this.ended = endOf(host, Promise.all(runs));
+    this.ended = endedPromise(host, Promise.all(runs));
   }
 
   /** Shuts down gracefully: stops receiving, waits for running handlers and releases prefetched messages. */
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("processor.drain", options, is.CALL);
-    using wait = new Wait(this.#host.clock, options);
-    await wait.for(Promise.all([this.#consumer.close(), this.ended]));
+    using ctx = new OperationContext(this.#host.clock, options);
+    await ctx.race(Promise.all([this.#consumer.close(), this.ended]));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

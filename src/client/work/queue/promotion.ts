@@ -2,9 +2,9 @@
 
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { keyPart } from "../../kv/names.ts";
-import { moment, Stamps } from "../../kv/ordered-ids.ts";
+import { moment, OrderedIds } from "../../kv/ordered-ids.ts";
 import { deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { Combiner, Stepped } from "../../session/txn-batcher.ts";
 import { decodeAny, encodeStored } from "./envelope.ts";
@@ -14,13 +14,18 @@ import { type EntryPlace, entryOf } from "./sender.ts";
 const MOST = 32;
 
 /** Returns how many there were. */
-export async function promote(store: Store, layout: Layout, combiner: Combiner, wait: Wait): Promise<number> {
+export async function promote(
+  store: Store,
+  layout: Layout,
+  combiner: Combiner,
+  ctx: OperationContext,
+): Promise<number> {
   const from = layout.allDelayed;
   const rangeEnd = `${from}${moment(store.clock.wallClock() + 1)}`;
   // All who consume come at the same time, and the transaction decides: what a member knows will do.
-  const call = { ...wait.call(), consistency: "session" } as const;
-  const { kvs } = await wait.for(store.range(rangeRequest(from, { rangeEnd, limit: MOST }), call));
-  const stamps = new Stamps(store);
+  const call = { ...ctx.callOptions(), consistency: "session" } as const;
+  const { kvs } = await ctx.race(store.range(rangeRequest(from, { rangeEnd, limit: MOST }), call));
+  const orderedIds = new OrderedIds(store);
   const steps = kvs.map(async (kv) => {
     const token = tokenOf(kv.key);
     const { fault, ...stored } = decodeAny(kv.key, kv.value, 0);
@@ -34,7 +39,7 @@ export async function promote(store: Store, layout: Layout, combiner: Combiner, 
     }
     const part = envelope.k === undefined ? null : keyPart(envelope.k, "a message's key");
     for (;;) {
-      const entry = entryOf(layout, envelope, part, stamps.next(), token, 0);
+      const entry = entryOf(layout, envelope, part, orderedIds.next(), token, 0);
       const stepped = await combiner.add({
         request: {
           compare: [isCreatedAt(kv.key, kv.createRevision), ...entry.compare],
@@ -45,7 +50,7 @@ export async function promote(store: Store, layout: Layout, combiner: Combiner, 
         news: entry.news,
       });
       if (stepped.succeeded) return true;
-      if (!isCrowded(stepped, stamps)) return false;
+      if (!isCrowded(stepped, orderedIds)) return false;
     }
   });
   return (await Promise.all(steps)).filter(Boolean).length;
@@ -60,10 +65,10 @@ export function inTheWay(from: ByteString, { last }: EntryPlace): readonly Reque
  * Whether it could not because its line has a later place, given by a clock that is ahead. Then the next stamp is later still:
  * who waited for its own clock to come so far would try again all the time.
  */
-export function isCrowded({ responses }: Stepped, stamps: Stamps): boolean {
+export function isCrowded({ responses }: Stepped, orderedIds: OrderedIds): boolean {
   if (responses === null || responses.length === 0 || rangeAt(responses, 0).kvs.length === 0) return false;
   const later = rangeAt(responses, 1).kvs[0];
   if (later === undefined) return false;
-  stamps.seen(placeOf(later.key));
+  orderedIds.seen(placeOf(later.key));
   return true;
 }

@@ -22,11 +22,11 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../../connection/store.ts";
-import { onceIfZero, type Wait } from "../../context/operation-context.ts";
+import { type OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { bytes, type Codec, decodeWith, encodeWith } from "../../kv/codec.ts";
 import { described, namePrefix } from "../../kv/names.ts";
 import { getOp, prefixRange, putRequest, rangeRequest } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
@@ -152,9 +152,9 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       return await traceSend(this.#destination, options, (traced) => this.send(value, traced));
     }
     const payload = encodeWith(this.#codec, value);
-    using wait = clusterWait(this.#sessions.store, onceIfZero(options));
-    if (this.#agreement?.isReached === false) await this.#agreement.reach(wait);
-    return await this.#sender.send(payload, options, wait);
+    using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
+    if (this.#agreement?.isReached === false) await this.#agreement.reach(ctx);
+    return await this.#sender.send(payload, options, ctx);
   }
 
   /** Sends messages in batches. Not atomic. With a `key` they keep array order, and none is sent after a failure. */
@@ -176,15 +176,15 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       return await Promise.all(values.map((value) => this.send(value, options)));
     }
     const payloads = values.map((value) => encodeWith(this.#codec, value));
-    using wait = clusterWait(this.#sessions.store, onceIfZero(options));
-    await this.#agreement?.reach(wait);
-    return await this.#sender.sendInOrder(payloads, options.key, options, wait);
+    using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
+    await this.#agreement?.reach(ctx);
+    return await this.#sender.sendInOrder(payloads, options.key, options, ctx);
   }
 
   /** @internal `send`, with writes in the same transaction. */
   async sendWith(value: In, options: SendOptions, beside: (place: MessagePlace) => Beside): Promise<Sent> {
-    using wait = clusterWait(this.#sessions.store, onceIfZero(options));
-    return await this.#sender.send(encodeWith(this.#codec, value), options, wait, beside);
+    using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
+    return await this.#sender.send(encodeWith(this.#codec, value), options, ctx, beside);
   }
 
   /** Creates a consumer, for receiving messages singly or in batches and settling them explicitly. */
@@ -192,7 +192,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const { layout } = this;
     const [attempts, lastAttempt] = [this.#attempts, this.#lastAttempt];
     const decode = (payload: string): Out => decodeWith(this.#codec, payload);
-    const agree = async (wait: Wait): Promise<void> => await this.#agreement?.reach(wait);
+    const agree = async (ctx: OperationContext): Promise<void> => await this.#agreement?.reach(ctx);
     const parts = { sessions: this.#sessions, layout, what: this.#what, decode, attempts, lastAttempt, agree };
     return new Consumer(parts, options);
   }

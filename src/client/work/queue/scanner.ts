@@ -8,7 +8,7 @@
 
 import type { ByteString, KeyValue, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { momentOf } from "../../kv/ordered-ids.ts";
 import { getOp, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
 import { MAX_WEIGHT } from "../../placement/placement.ts";
@@ -87,8 +87,8 @@ export class Search {
   }
 
   /** Claims up to so many. */
-  async claim(want: number, wait: Wait): Promise<SearchResult> {
-    const finds = this.#fresh(want) ?? this.#arrived() ?? (await this.#look(want, wait));
+  async claim(want: number, ctx: OperationContext): Promise<SearchResult> {
+    const finds = this.#fresh(want) ?? this.#arrived() ?? (await this.#look(want, ctx));
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
     const chosen = this.#choose(finds, this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
@@ -121,7 +121,7 @@ export class Search {
   /** Reads `ranges` together with the consumers, the first delayed message and the pause key. */
   async #read(
     ranges: readonly RequestOp[],
-    wait: Wait,
+    ctx: OperationContext,
   ): Promise<{ responses: readonly ResponseOp[]; revision: number }> {
     const layout = this.#layout;
     const success = [
@@ -132,8 +132,8 @@ export class Search {
     ];
     // Claims decide, so that what a member knows will do, unless something may be missing.
     const { isInDoubt } = this.#lanes;
-    const call = { ...wait.call(), consistency: isInDoubt ? "linearizable" : "session" } as const;
-    const { responses, header } = await wait.for(this.#store.txn({ compare: [], success, failure: [] }, call));
+    const call = { ...ctx.callOptions(), consistency: isInDoubt ? "linearizable" : "session" } as const;
+    const { responses, header } = await ctx.race(this.#store.txn({ compare: [], success, failure: [] }, call));
     if (isInDoubt) this.#lanes.assured();
     this.#share(rangeAt(responses, -3).kvs);
     const due = rangeAt(responses, -2).kvs[0]?.key;
@@ -149,14 +149,14 @@ export class Search {
   }
 
   /** Finds the partitions with unclaimed work by counting keys, which is much cheaper than listing them. */
-  async #backlogs(lanes: readonly number[], wait: Wait): Promise<readonly Backlog[]> {
+  async #backlogs(lanes: readonly number[], ctx: OperationContext): Promise<readonly Backlog[]> {
     const layout = this.#layout;
     const ranges = lanes.flatMap((lane) => [
       under(layout.ready(lane), { keysOnly: true, limit: 1 }),
       under(layout.claims(lane), { countOnly: true }),
       under(layout.lineMarks(lane), { countOnly: true }),
     ]);
-    const { responses, revision } = await this.#read(ranges, wait);
+    const { responses, revision } = await this.#read(ranges, ctx);
     const backlogs: Backlog[] = [];
     for (const [nth, lane] of lanes.entries()) {
       const ready = rangeAt(responses, 3 * nth);
@@ -170,7 +170,7 @@ export class Search {
     return backlogs;
   }
 
-  async #look(want: number, wait: Wait): Promise<Finds> {
+  async #look(want: number, ctx: OperationContext): Promise<Finds> {
     const layout = this.#layout;
     const at = this.#store.clock.now();
     this.#finds = null;
@@ -181,7 +181,7 @@ export class Search {
     this.#isStealing = isStealing;
     if (isStealing) want = Math.min(want, this.#stealing.batchLimit);
     if (isStealing && lanes.length > 1) {
-      lanes = this.#stealing.choose(await this.#backlogs(lanes, wait), want);
+      lanes = this.#stealing.choose(await this.#backlogs(lanes, ctx), want);
       if (lanes.length === 0) return nothing();
     }
     const skip = isStealing ? this.#stealing.nextSkip() : 0;
@@ -194,7 +194,7 @@ export class Search {
       under(layout.claims(lane), { keysOnly: true }),
       this.#someLines(lane),
     ]);
-    const { responses, revision } = await this.#read(ranges, wait);
+    const { responses, revision } = await this.#read(ranges, ctx);
 
     const messages: MessageCandidate[] = [];
     const lines: Candidate[] = [];

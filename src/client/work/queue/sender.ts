@@ -13,9 +13,9 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { delay } from "../../../shared/arguments/times.ts";
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { identifier, keyPart } from "../../kv/names.ts";
-import { Stamps } from "../../kv/ordered-ids.ts";
+import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeRequest } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
@@ -101,7 +101,7 @@ const BATCH_BYTES = 700_000;
 
 /** What a client's handles of one queue share, whatever their options. */
 interface Writer {
-  readonly stamps: Stamps;
+  readonly orderedIds: OrderedIds;
   combiner: Combiner | null;
   nextLane: number;
   readonly handoff: Handoff;
@@ -115,7 +115,7 @@ const rooms = new SharedState<Room>();
 export class Sender {
   readonly #layout: Layout;
   readonly #sessions: SessionSource;
-  readonly #stamps: Stamps;
+  readonly #orderedIds: OrderedIds;
   readonly #writer: Writer;
   readonly #ids: TtlLeases;
   readonly #room: Room;
@@ -131,13 +131,13 @@ export class Sender {
       () => new Room(store, [...layout.backlogPrefixes, ...backlogPrefixes], what, maxLength),
     );
     this.#writer = writers.get(sessions, layout.prefix, () => ({
-      stamps: new Stamps(store),
+      orderedIds: new OrderedIds(store),
       combiner: null,
       nextLane: store.random.uint32(),
       handoff: new Handoff(store, layout),
       sending: 0,
     }));
-    this.#stamps = this.#writer.stamps;
+    this.#orderedIds = this.#writer.orderedIds;
     this.#ids = sharedLeases(store, layout.prefix, dedupeMs, ID_MARGIN_MS);
   }
 
@@ -148,19 +148,19 @@ export class Sender {
   async send(
     payload: ByteString,
     options: SendOptions,
-    wait: Wait,
+    ctx: OperationContext,
     beside: (place: MessagePlace) => Beside = nothingBeside,
   ): Promise<Sent> {
     const { key, id } = options;
     const priority = checkedPriority(options);
     const idKey = id === undefined ? null : this.#layout.id(keyPart(id, "a message's id"));
     const part = key === undefined ? null : keyPart(key, "a message's key");
-    await this.#room.take(wait, waitsForCapacity(options));
+    await this.#room.take(ctx, waitsForCapacity(options));
     this.#writer.sending += 1;
     try {
       // Not before: a session may end while its sender waits for room.
-      const combiner = this.#combinerOf(await this.#sessions.current(wait.call()));
-      return await this.#put({ combiner, wait, payload, options, priority, idKey, part, beside, followers: [] });
+      const combiner = this.#combinerOf(await this.#sessions.current(ctx.callOptions()));
+      return await this.#put({ combiner, ctx, payload, options, priority, idKey, part, beside, followers: [] });
     } finally {
       this.#writer.sending -= 1;
       this.#room.arrived();
@@ -172,15 +172,20 @@ export class Sender {
    * while they wait for chunks or capacity, or retry behind another client. So each batch is one atomic step, and the next
    * starts when it is stored.
    */
-  async sendInOrder(payloads: readonly ByteString[], key: string, options: SendOptions, wait: Wait): Promise<Sent[]> {
+  async sendInOrder(
+    payloads: readonly ByteString[],
+    key: string,
+    options: SendOptions,
+    ctx: OperationContext,
+  ): Promise<Sent[]> {
     const part = keyPart(key, "a message's key");
-    const common = { wait, options, priority: checkedPriority(options), idKey: null, part, beside: nothingBeside };
+    const common = { ctx, options, priority: checkedPriority(options), idKey: null, part, beside: nothingBeside };
     // At most 3 bytes of UTF-8 per character.
     const overhead = 3 * JSON.stringify([this.#layout.prefix, key, part, options.headers]).length;
     const sent: Sent[] = [];
     while (sent.length < payloads.length) {
       const [payload = "", ...rest] = payloads.slice(sent.length, sent.length + MOST_OPS);
-      await this.#room.take(wait, waitsForCapacity(options));
+      await this.#room.take(ctx, waitsForCapacity(options));
       const followers: Follower[] = [];
       let bytes = payload.length + overhead;
       for (const next of isChunked(payload) ? [] : rest) {
@@ -189,7 +194,7 @@ export class Sender {
         followers.push({ payload: next, token: "" });
       }
       try {
-        const combiner = this.#combinerOf(await this.#sessions.current(wait.call()));
+        const combiner = this.#combinerOf(await this.#sessions.current(ctx.callOptions()));
         sent.push(await this.#put({ ...common, combiner, payload, followers }));
         for (const { token } of followers) sent.push({ token, duplicate: false });
       } finally {
@@ -200,9 +205,9 @@ export class Sender {
   }
 
   async #put(sending: Sending): Promise<Sent> {
-    const { combiner, wait, payload } = sending;
-    const token = this.#stamps.next();
-    const chunks = await putChunks(combiner.session, (n) => this.#layout.chunk(token, n), payload, wait);
+    const { combiner, ctx, payload } = sending;
+    const token = this.#orderedIds.next();
+    const chunks = await putChunks(combiner.session, (n) => this.#layout.chunk(token, n), payload, ctx);
     try {
       return await this.#enter(sending, token, chunks);
     } catch (error) {
@@ -213,7 +218,7 @@ export class Sender {
   }
 
   async #enter(
-    { combiner, wait, payload, options, priority, idKey, part, beside, followers }: Sending,
+    { combiner, ctx, payload, options, priority, idKey, part, beside, followers }: Sending,
     token: ByteString,
     chunks: Chunks,
   ): Promise<Sent> {
@@ -232,8 +237,8 @@ export class Sender {
       ...(headers === undefined ? {} : { h: headers }),
     };
     const value = encodeStored({ envelope, payload: chunks.count === 0 ? payload : "" });
-    let idOps = await this.#idOps(idKey, token, wait);
-    for (let place = token; ; place = this.#stamps.next()) {
+    let idOps = await this.#idOps(idKey, token, ctx);
+    for (let place = token; ; place = this.#orderedIds.next()) {
       const entry =
         more.apart === undefined
           ? entryOf(this.#layout, envelope, part, place, token, dueMs)
@@ -246,12 +251,12 @@ export class Sender {
       ];
       const success = [putOp(entry.key, value), ...idOps, ...chunks.release, ...more.success];
       for (const follower of followers) {
-        follower.token = this.#stamps.next();
+        follower.token = this.#orderedIds.next();
         const behind = entryOf(this.#layout, envelope, part, follower.token, follower.token, dueMs);
         success.push(putOp(behind.key, encodeStored({ envelope, payload: follower.payload })));
       }
       const failure = [...(idKey === null ? [] : [getOp(idKey)]), ...(entry.last === null ? [] : [entry.last])];
-      wait.check();
+      ctx.throwIfDone();
       const writer = this.#writer;
       const mayHandOff = entry.news !== null && chunks.count === 0 && more.hasOneAttempt !== true;
       const handoff = mayHandOff ? writer.handoff.operation(lane, entry.key, value, writer.sending === 1) : null;
@@ -260,7 +265,7 @@ export class Sender {
       const step = handoff === null ? { request, marks: entry.marks, news: entry.news } : { request };
       let stepped: Stepped;
       try {
-        stepped = await combiner.add(step, wait);
+        stepped = await combiner.add(step, ctx);
       } catch (error) {
         if (handoff !== null && isRefusal(error)) {
           writer.handoff.disable();
@@ -268,7 +273,7 @@ export class Sender {
         }
         if (idKey === null || !hasCode(error, "LEASE_NOT_FOUND")) throw error;
         this.#ids.retire();
-        idOps = await this.#idOps(idKey, token, wait);
+        idOps = await this.#idOps(idKey, token, ctx);
         continue;
       }
       if (stepped.succeeded) return { token, duplicate: false };
@@ -279,8 +284,8 @@ export class Sender {
     }
   }
 
-  async #idOps(idKey: ByteString | null, token: ByteString, wait: Wait): Promise<readonly RequestOp[]> {
-    return idKey === null ? [] : [putOp(idKey, token, await this.#ids.lease(wait))];
+  async #idOps(idKey: ByteString | null, token: ByteString, ctx: OperationContext): Promise<readonly RequestOp[]> {
+    return idKey === null ? [] : [putOp(idKey, token, await this.#ids.lease(ctx))];
   }
 
   /** Whether only the line had a later message: the next token is greater than it. */
@@ -288,7 +293,7 @@ export class Sender {
     if (last?.type !== "range") return false;
     const { kvs } = await this.#sessions.store.range(last.request);
     const found = kvs[0];
-    if (found !== undefined) this.#stamps.seen(placeOf(found.key));
+    if (found !== undefined) this.#orderedIds.seen(placeOf(found.key));
     if (idKey === null) return true;
     return (await this.#firstToken(stepped, idKey)) === "";
   }
@@ -320,7 +325,7 @@ export class Sender {
 /** A message on its way, with what was checked of its options. */
 interface Sending {
   readonly combiner: Combiner;
-  readonly wait: Wait;
+  readonly ctx: OperationContext;
   readonly payload: ByteString;
   readonly options: SendOptions;
   readonly priority: number;

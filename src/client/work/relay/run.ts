@@ -7,9 +7,9 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { endOf } from "../../context/background.ts";
+import { endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
-import { hasCode, isRetryable, Wait } from "../../context/operation-context.ts";
+import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
 import { endsDelivery } from "../errors.ts";
 import type { MessageProcessor } from "../interfaces.ts";
 import type { DelayedMessage, Relayed, RelaySource, SourceMessage } from "./source.ts";
@@ -56,9 +56,9 @@ export class RelayRun implements Relay {
   readonly #inFlight = new Set<Promise<void>>();
   readonly #stop = new AbortController();
   /** Ends when the relay is told to stop. */
-  readonly #running: Wait;
+  readonly #runCtx: OperationContext;
   /** Ends `STOP_GRACE_MS` later. */
-  readonly #sending: Wait;
+  readonly #sendCtx: OperationContext;
   readonly #abandon = new AbortController();
   #failure: { readonly error: unknown } | null = null;
 
@@ -68,15 +68,15 @@ export class RelayRun implements Relay {
     this.#store = store;
     this.#send = senderTo(target, store.clock);
     this.#options = options;
-    this.#running = new Wait(store.clock, { signal: this.#stop.signal });
-    this.#sending = new Wait(store.clock, { signal: this.#abandon.signal });
-    this.ended = endOf(store, this.#run(target.capabilities.delays));
+    this.#runCtx = new OperationContext(store.clock, { signal: this.#stop.signal });
+    this.#sendCtx = new OperationContext(store.clock, { signal: this.#abandon.signal });
+    this.ended = endedPromise(store, this.#run(target.capabilities.delays));
   }
 
   async drain(options?: CallOptions): Promise<void> {
-    using wait = new Wait(this.#store.clock, checkOptions("relay.drain", options, is.CALL));
+    using ctx = new OperationContext(this.#store.clock, checkOptions("relay.drain", options, is.CALL));
     this.#stop.abort();
-    await wait.for(this.ended);
+    await ctx.race(this.ended);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -85,16 +85,16 @@ export class RelayRun implements Relay {
 
   async #run(targetDelays: boolean): Promise<void> {
     const { prefetch = 256, untilEmpty = false, signal } = this.#options;
-    using caller = new Wait(this.#store.clock, signal && { signal });
-    caller.onEnd(() => this.#stop.abort());
+    using callerCtx = new OperationContext(this.#store.clock, signal && { signal });
+    callerCtx.onEnd(() => this.#stop.abort());
     const consumer = this.#source.consumer(prefetch);
     const background = Promise.all([
       targetDelays ? this.#moveDelayed(prefetch).catch(this.#fail) : undefined,
       untilEmpty ? this.#stopWhenEmpty().catch(this.#fail) : undefined,
     ]);
     try {
-      while (!this.#running.over) {
-        for (const message of await consumer.receive({ max: prefetch, ...this.#running.call() })) {
+      while (!this.#runCtx.isDone) {
+        for (const message of await consumer.receive({ max: prefetch, ...this.#runCtx.callOptions() })) {
           const moving = this.#move(message).finally(() => this.#inFlight.delete(moving));
           this.#inFlight.add(moving);
         }
@@ -111,7 +111,7 @@ export class RelayRun implements Relay {
 
   /** Errors after the stop are ignored: their messages are still in the source. */
   readonly #fail = (error: unknown): void => {
-    if (this.#running.over) return;
+    if (this.#runCtx.isDone) return;
     this.#failure = { error };
     this.#stop.abort();
   };
@@ -132,9 +132,9 @@ export class RelayRun implements Relay {
 
   /** Returns null once the target has the message, or the reason why it never will. */
   #deliver(message: Relayed, call: CallOptions): Promise<string | null> {
-    return this.#retrying(call, async (wait) => {
+    return this.#retrying(call, async (ctx) => {
       try {
-        await this.#send(message, { signal: wait.signal, timeoutMs: SEND_TIMEOUT_MS });
+        await this.#send(message, { signal: ctx.signal, timeoutMs: SEND_TIMEOUT_MS });
         this.moved += 1;
         return null;
       } catch (error) {
@@ -145,19 +145,20 @@ export class RelayRun implements Relay {
   }
 
   /** Repeats `attempt` after transient errors, until the relay stops or `call` is aborted. */
-  async #retrying<T>(call: CallOptions, attempt: (wait: Wait) => Promise<T>): Promise<T> {
+  async #retrying<T>(call: CallOptions, attempt: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const { clock, random } = this.#store;
     const backoff = new Backoff(random, FIRST_RETRY_MS, LONGEST_RETRY_MS);
-    using wait = new Wait(clock, call, this.#sending);
+    using ctx = new OperationContext(clock, call, this.#sendCtx);
     for (;;) {
       try {
-        wait.check();
-        return await wait.for(attempt(wait));
+        ctx.throwIfDone();
+        return await ctx.race(attempt(ctx));
       } catch (error) {
-        if (wait.over || this.#running.over || !(isRetryable(error) || hasCode(error, "OUTCOME_UNKNOWN"))) throw error;
+        if (ctx.isDone || this.#runCtx.isDone || !(isRetryable(error) || hasCode(error, "OUTCOME_UNKNOWN")))
+          throw error;
         this.#report(error);
-        using pause = new Wait(clock, call, this.#running);
-        await pause.sleep(backoff.next());
+        using pauseCtx = new OperationContext(clock, call, this.#runCtx);
+        await pauseCtx.sleep(backoff.next());
       }
     }
   }
@@ -181,17 +182,17 @@ export class RelayRun implements Relay {
         else await this.#retrying({}, () => message.remove());
       };
       await this.#retrying({}, async () => {
-        for await (const page of pages(pageSize, this.#running.call())) {
+        for await (const page of pages(pageSize, this.#runCtx.callOptions())) {
           await Promise.all(page.map((message) => move(message).catch(this.#fail)));
         }
       });
-      await this.#running.sleep(pauseMs);
+      await this.#runCtx.sleep(pauseMs);
     }
   }
 
   async #stopWhenEmpty(): Promise<void> {
-    const isEmpty = (): Promise<boolean> => this.#source.isEmpty(this.#running.call());
-    do await this.#running.sleep(EMPTY_POLL_MS);
+    const isEmpty = (): Promise<boolean> => this.#source.isEmpty(this.#runCtx.callOptions());
+    do await this.#runCtx.sleep(EMPTY_POLL_MS);
     while (this.#inFlight.size > 0 || !(await this.#retrying({}, isEmpty)));
     this.#stop.abort();
   }

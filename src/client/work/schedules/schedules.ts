@@ -19,14 +19,14 @@ import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, isRetryable, Wait } from "../../context/operation-context.ts";
+import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { follow } from "../../kv/list-and-watch.ts";
 import { identifier, keyPart, textOfPart } from "../../kv/names.ts";
-import { Stamps } from "../../kv/ordered-ids.ts";
+import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { comparison, deleteRequest, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { outsideTrace } from "../../telemetry/tracing.ts";
@@ -81,13 +81,13 @@ const BATCH = 100;
 export class Schedules {
   readonly #sessions: SessionSource;
   readonly #type: (name: string) => TaskType<unknown, unknown>;
-  readonly #stamps: Stamps;
+  readonly #orderedIds: OrderedIds;
 
   /** @internal `q.schedules` is one. */
   constructor(sessions: SessionSource, type: (name: string) => TaskType<unknown, unknown>) {
     this.#sessions = sessions;
     this.#type = type;
-    this.#stamps = new Stamps(sessions.store);
+    this.#orderedIds = new OrderedIds(sessions.store);
   }
 
   /**
@@ -111,9 +111,9 @@ export class Schedules {
     this.#type(options.task);
     const { store } = this.#sessions;
     const first = nextTime(options, store.clock.wallClock());
-    using wait = clusterWait(store, call);
+    using ctx = clusterContext(store, call);
     for (;;) {
-      const before = (await wait.for(store.range(rangeRequest(key), wait.call()))).kvs[0];
+      const before = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs[0];
       const standing = before === undefined ? null : standingOf(before, options);
       // Not later than by this clock: another's may have been ahead.
       const next = standing === null ? first : Math.min(standing.next, first ?? Number.POSITIVE_INFINITY);
@@ -123,8 +123,8 @@ export class Schedules {
       checkSize(value.length, "a schedule");
       const put = putOp(key, value);
       const compare = [comparison(key, { modRevision: before?.modRevision ?? 0 })];
-      const { succeeded } = await wait.write("schedules.put", () =>
-        store.txn({ compare, success: [put], failure: [] }, wait.call()),
+      const { succeeded } = await ctx.raceWrite("schedules.put", () =>
+        store.txn({ compare, success: [put], failure: [] }, ctx.callOptions()),
       );
       // Else it was fired meanwhile, or put by another.
       if (succeeded) return next;
@@ -162,7 +162,7 @@ export class Schedules {
     const kv = (await store.range(rangeRequest(keyOf(name)), call)).kvs[0];
     if (kv === undefined) return null;
     const { task, input = null } = keptIn(kv);
-    return await this.#type(task).submit(input, { ...call, id: `${name}@now-${this.#stamps.next()}` });
+    return await this.#type(task).submit(input, { ...call, id: `${name}@now-${this.#orderedIds.next()}` });
   }
 
   /** Submits due tasks until the signal is aborted. @throws QuorateError the error that stopped the scheduler */
@@ -170,35 +170,35 @@ export class Schedules {
     const { signal } = checkOptions("schedules.run", options, is.SIGNAL);
     const { store } = this.#sessions;
     const ending = new AbortController();
-    using wait = new Wait(store.clock, { signal: ending.signal });
+    using ctx = new OperationContext(store.clock, { signal: ending.signal });
     const end = (): void => ending.abort();
     if (signal?.aborted === true) return;
     signal?.addEventListener("abort", end, { once: true });
     const known = new Map<ByteString, Known>();
     let wake = (): void => undefined;
     const watching = (async () => {
-      for await (const { kvs, events } of follow(store, prefixRange(PREFIX), { signal: wait.signal })) {
-        await inBatches(events, wait, async ({ kv }) => this.#know(known, kv.key, kvs.get(kv.key)));
+      for await (const { kvs, events } of follow(store, prefixRange(PREFIX), { signal: ctx.signal })) {
+        await inBatches(events, ctx, async ({ kv }) => this.#know(known, kv.key, kvs.get(kv.key)));
         wake();
       }
     })();
     const backoff = new Backoff(store.random);
     const firing = (async () => {
-      while (!wait.over) {
+      while (!ctx.isDone) {
         const { promise, resolve } = Promise.withResolvers<void>();
         wake = resolve;
         try {
-          await this.#pass(known, wait);
+          await this.#pass(known, ctx);
           backoff.reset();
         } catch (error) {
-          if (wait.over) return;
+          if (ctx.isDone) return;
           // To fire it again does no harm: the schedule has moved on if it was fired.
           if (!isRetryable(error) && !hasCode(error, "OUTCOME_UNKNOWN", "NO_SPACE")) throw error;
-          await wait.sleep(backoff.next()).catch(() => undefined);
+          await ctx.sleep(backoff.next()).catch(() => undefined);
         }
         const ms = msToNext(known, store.clock.wallClock()) + (store.random.uint32() % JITTER_MS);
         const timer = store.clock.after(ms, resolve);
-        await wait.for(promise).catch(() => undefined);
+        await ctx.race(promise).catch(() => undefined);
         timer.cancel();
       }
     })();
@@ -228,17 +228,17 @@ export class Schedules {
     }
   }
 
-  async #pass(known: Map<ByteString, Known>, wait: Wait): Promise<void> {
+  async #pass(known: Map<ByteString, Known>, ctx: OperationContext): Promise<void> {
     const { clock } = this.#sessions.store;
     const [wall, now] = [clock.wallClock(), clock.now()];
     const all = [...known.values()];
     const due = all.filter(({ kept }) => kept.next !== null && kept.next <= wall);
-    await inBatches(due, wait, async (one) => {
+    await inBatches(due, ctx, async (one) => {
       // The schedule may have changed during an earlier batch.
       if (known.get(one.kv.key) === one) await this.#fire(one, known);
     });
     const unchecked = all.filter(({ since }) => now - since >= DOUBT_MS);
-    await inBatches(unchecked, wait, async (one) => {
+    await inBatches(unchecked, ctx, async (one) => {
       one.since = now;
       if (isTooFar(one.kept, wall)) await this.#moveBack(one.kv, one.kept, wall);
     });
@@ -284,11 +284,15 @@ export class Schedules {
   }
 }
 
-/** Yields to the event loop between batches, and stops early when `wait` ends. */
-async function inBatches<T>(items: readonly T[], wait: Wait, handle: (item: T) => Promise<void>): Promise<void> {
-  for (let from = 0; from < items.length && !wait.over; from += BATCH) {
+/** Yields to the event loop between batches, and stops early when `ctx` ends. */
+async function inBatches<T>(
+  items: readonly T[],
+  ctx: OperationContext,
+  handle: (item: T) => Promise<void>,
+): Promise<void> {
+  for (let from = 0; from < items.length && !ctx.isDone; from += BATCH) {
     await Promise.all(items.slice(from, from + BATCH).map(handle));
-    if (from + BATCH < items.length) await wait.sleep(1).catch(() => undefined);
+    if (from + BATCH < items.length) await ctx.sleep(1).catch(() => undefined);
   }
 }
 

@@ -1,6 +1,6 @@
 /** A task that a worker has claimed: collects its history, and commits its outcome. */
 import type { ByteString, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { deleteOp, putOp, rangeRequest } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
@@ -107,8 +107,8 @@ export class ClaimedTask {
 
   async #lease(): Promise<LeaseId> {
     const { kept, store } = this.#place;
-    using wait = new Wait(store.clock, { signal: this.delivery.signal });
-    return await kept.lease(wait);
+    using ctx = new OperationContext(store.clock, { signal: this.delivery.signal });
+    return await kept.lease(ctx);
   }
 
   async #read(at: ByteString): Promise<unknown> {

@@ -13,7 +13,7 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { Store } from "../../connection/store.ts";
-import { hasCode, isRetryable, Wait } from "../../context/operation-context.ts";
+import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
 import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
 import { taskUnknown } from "./errors.ts";
 import { decodeRecord, type OpenRecord, type TaskKeys, type TaskRecord } from "./record.ts";
@@ -50,7 +50,7 @@ export class Endings {
   }
 
   /** @throws QuorateError `TASK_UNKNOWN`; what ends the wait */
-  async of(id: string, wait: Wait): Promise<EndedRecord> {
+  async of(id: string, ctx: OperationContext): Promise<EndedRecord> {
     const key = this.#keys.record(id);
     const { promise, resolve, reject } = Promise.withResolvers<EndedRecord>();
     const waiting: Waiting = { id, resolve, reject, readAt: null };
@@ -61,7 +61,7 @@ export class Endings {
     if (this.#watching === null) void this.#watch();
     else if (this.#isInPlace) this.#read();
     try {
-      return await wait.for(promise);
+      return await ctx.race(promise);
     } finally {
       this.#forget(key, waiting);
     }
@@ -82,7 +82,7 @@ export class Endings {
     const watching = new AbortController();
     this.#watching = watching;
     const { signal } = watching;
-    using wait = new Wait(this.#store.clock, { signal });
+    using ctx = new OperationContext(this.#store.clock, { signal });
     const backoff = new Backoff(this.#store.random);
     try {
       while (!signal.aborted) {
@@ -94,7 +94,7 @@ export class Endings {
         } catch (error) {
           if (signal.aborted) break;
           if (!isRetryable(error) && !hasCode(error, "COMPACTED")) throw error;
-          await wait.sleep(backoff.next()).catch(() => undefined);
+          await ctx.sleep(backoff.next()).catch(() => undefined);
         }
       }
     } catch (error) {
@@ -176,8 +176,8 @@ export class Endings {
           continue;
         }
         for (const key of keys) this.#unread.add(key);
-        using wait = new Wait(this.#store.clock);
-        await wait.sleep(backoff.next());
+        using ctx = new OperationContext(this.#store.clock);
+        await ctx.sleep(backoff.next());
       }
     }
   }

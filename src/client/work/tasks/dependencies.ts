@@ -14,7 +14,7 @@ import { ignoringFalsy, invalidArgument, type Rule } from "../../../shared/argum
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
@@ -90,21 +90,21 @@ export async function joined(
   store: Store,
   { after, join }: Pick<Blocked, "after" | "join">,
   endingsOf: (type: string) => Endings,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<string | null> {
   const decided = new AbortController();
-  using each = new Wait(store.clock, { signal: decided.signal });
+  using attemptCtx = new OperationContext(store.clock, { signal: decided.signal });
   const failed = new Set<TaskReference>();
   const awaitEnd = async (reference: TaskReference): Promise<void> => {
-    const record = await endOf(reference, endingsOf, each);
+    const record = await endOf(reference, endingsOf, attemptCtx);
     if (join === "all" && record?.state !== "done") throw new Failure(whyNot(reference, record));
     if (record?.state === "failed") failed.add(reference);
   };
   try {
     for (let pending = after; pending.length > 0; ) {
-      await wait.for(Promise.all(pending.map(awaitEnd)));
+      await ctx.race(Promise.all(pending.map(awaitEnd)));
       // A failed dependency may have been retried while the others were awaited.
-      const records = await readRecords(store, [...failed], wait);
+      const records = await readRecords(store, [...failed], ctx);
       pending = [...failed].filter((_, at) => records[at]?.state === "open");
     }
     return null;
@@ -128,10 +128,10 @@ function whyNot({ type, id }: TaskReference, record: EndedRecord | null): string
 async function endOf(
   { type, id }: TaskReference,
   endingsOf: (type: string) => Endings,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<EndedRecord | null> {
   try {
-    return await endingsOf(type).of(id, wait);
+    return await endingsOf(type).of(id, ctx);
   } catch (error) {
     if (hasCode(error, "TASK_UNKNOWN")) return null;
     throw error;
@@ -141,14 +141,14 @@ async function endOf(
 async function readRecords(
   store: Store,
   tasks: readonly TaskReference[],
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<(TaskRecord | undefined)[]> {
   const records: (TaskRecord | undefined)[] = [];
   for (let from = 0; from < tasks.length; from += READ_AT_ONCE) {
     const success = tasks
       .slice(from, from + READ_AT_ONCE)
       .map(({ type, id }) => getOp(new TaskKeys(namePrefix("task", type)).record(id)));
-    const { responses } = await wait.for(store.txn({ compare: [], success, failure: [] }, wait.call()));
+    const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
     for (const at of success.keys()) {
       const [kv] = rangeAt(responses, at).kvs;
       records.push(kv && decodeRecord(kv.key, kv.value));
@@ -161,13 +161,13 @@ async function readRecords(
 export async function outcomesOf(
   store: Store,
   after: readonly TaskReference[],
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<readonly TaskOutcome[]> {
   const outcomes: TaskOutcome[] = [];
   for (let from = 0; from < after.length; from += READ_AT_ONCE) {
     const some = after.slice(from, from + READ_AT_ONCE);
-    const records = await readRecords(store, some, wait);
-    outcomes.push(...(await Promise.all(some.map((reference, at) => outcomeOf(store, reference, records[at], wait)))));
+    const records = await readRecords(store, some, ctx);
+    outcomes.push(...(await Promise.all(some.map((reference, at) => outcomeOf(store, reference, records[at], ctx)))));
   }
   return outcomes;
 }
@@ -176,12 +176,12 @@ async function outcomeOf(
   store: Store,
   { type, id }: TaskReference,
   record: TaskRecord | undefined,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<TaskOutcome> {
   switch (record?.state) {
     case "done": {
       const keys = new TaskKeys(namePrefix("task", type));
-      return { type, id, state: "done", result: await resultOf(store, keys, id, record, wait.call()) };
+      return { type, id, state: "done", result: await resultOf(store, keys, id, record, ctx.callOptions()) };
     }
     case "failed":
       return { type, id, state: "failed", reason: record.reason };

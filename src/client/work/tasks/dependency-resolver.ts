@@ -7,7 +7,7 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, prefixEnd, putOp, rangeRequest } from "../../kv/requests.ts";
 import { decodeStored } from "../queue/envelope.ts";
 import { type Blocked, decodeBlocked, joined } from "./dependencies.ts";
@@ -63,24 +63,24 @@ export class Joiner {
 
   async #join(id: string, kv: KeyValue, signal: AbortSignal): Promise<void> {
     const { store, endingsOf } = this.#place;
-    using wait = new Wait(store.clock, { signal });
+    using ctx = new OperationContext(store.clock, { signal });
     const backoff = new Backoff(store.random, 50, 5_000);
-    for (let reviews = 0; reviews < REVIEWS * this.#turn(id) && !wait.over; reviews++) {
-      await wait.sleep(REVIEW_MS).catch(() => undefined);
+    for (let reviews = 0; reviews < REVIEWS * this.#turn(id) && !ctx.isDone; reviews++) {
+      await ctx.sleep(REVIEW_MS).catch(() => undefined);
     }
-    while (!wait.over) {
+    while (!ctx.isDone) {
       try {
         const blocked = decodeBlocked(kv.key, kv.value);
-        const why = await joined(store, blocked, endingsOf, wait);
+        const why = await joined(store, blocked, endingsOf, ctx);
         const turn = this.#turn(id);
-        if (turn > 0) await wait.sleep(turn * TURN_MS);
-        await this.#end(id, kv, blocked, why, wait);
+        if (turn > 0) await ctx.sleep(turn * TURN_MS);
+        await this.#end(id, kv, blocked, why, ctx);
         return;
       } catch (error) {
-        if (wait.over) return;
+        if (ctx.isDone) return;
         if (hasCode(error, "LEASE_NOT_FOUND")) this.#place.kept.retire();
         if (isLasting(error)) return;
-        await wait.sleep(backoff.next()).catch(() => undefined);
+        await ctx.sleep(backoff.next()).catch(() => undefined);
       }
     }
   }
@@ -91,10 +91,10 @@ export class Joiner {
   }
 
   /** To do it twice does no harm: the second time it is blocked no more. */
-  async #end(id: string, kv: KeyValue, blocked: Blocked, why: string | null, wait: Wait): Promise<void> {
+  async #end(id: string, kv: KeyValue, blocked: Blocked, why: string | null, ctx: OperationContext): Promise<void> {
     const { store, keys, kept, layout } = this.#place;
     const at = keys.blockedMessage(id);
-    const message = (await wait.for(store.range(rangeRequest(at), wait.call()))).kvs[0];
+    const message = (await ctx.race(store.range(rangeRequest(at), ctx.callOptions()))).kvs[0];
     if (message === undefined) return;
     const isAsSeen = comparison(kv.key, { modRevision: kv.modRevision });
     const ops: RequestOp[] = [deleteOp(kv.key), deleteOp(at)];
@@ -105,16 +105,16 @@ export class Joiner {
       const chunks = layout.chunks(blocked.token);
       const { c: count = 0 } = decodeStored(at, message.value).envelope;
       if (count > 0) ops.push(deleteOp(chunks, prefixEnd(chunks)));
-      const open = await readOpenHistory(this.#place, id, blocked, wait);
+      const open = await readOpenHistory(this.#place, id, blocked, ctx);
       const history = { ...open, blocked: true, finishedAt: store.clock.wallClock() } as const;
-      const writes = finishWrites(keys, { id, token: blocked.token }, record, history, await kept.lease(wait));
+      const writes = finishWrites(keys, { id, token: blocked.token }, record, history, await kept.lease(ctx));
       for (const chunk of writes.chunks) {
-        await wait.for(store.txn({ compare: [isAsSeen], success: [chunk], failure: [] }, wait.call()));
+        await ctx.race(store.txn({ compare: [isAsSeen], success: [chunk], failure: [] }, ctx.callOptions()));
       }
       ops.push(deleteOp(keys.cancellation(id)), ...writes.commit);
     }
-    wait.check();
-    // Not bound to `wait`: this write's own watch event ends the wait, and can arrive before the response.
+    ctx.throwIfDone();
+    // Not bound to `ctx`: this write's own watch event ends the wait, and can arrive before the response.
     const { succeeded } = await store.txn({ compare: [isAsSeen], success: ops, failure: [] });
     if (succeeded && why !== null) this.#onFailed(id, why);
   }

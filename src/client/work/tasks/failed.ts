@@ -3,9 +3,9 @@ import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../share
 import * as is from "../../../shared/arguments/rules.ts";
 import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, getOp, prefixEnd, rangeAt } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import { taskUnknown } from "./errors.ts";
 import { decodeHistory, readInput } from "./history.ts";
 import { listTasks } from "./list.ts";
@@ -38,55 +38,55 @@ interface FailedTask {
 }
 
 export async function retryTask(place: TaskPlace, id: string, call: CallOptions): Promise<boolean> {
-  using wait = clusterWait(place.store, call);
-  const task = await readFailed(place, id, wait);
+  using ctx = clusterContext(place.store, call);
+  const task = await readFailed(place, id, ctx);
   if (task === "absent") throw taskUnknown(id);
   if (task === "not failed") return false;
   if (task.history.input === undefined && task.history.chunks === undefined) {
     throw invalidArgument(`the input of task ${id} was not retained: remove() the task and submit it again`);
   }
-  return await resubmit(place, task, call, wait);
+  return await resubmit(place, task, call, ctx);
 }
 
-export async function removeTask(place: TaskPlace, id: string, wait: Wait): Promise<boolean> {
-  const task = await readFailed(place, id, wait);
+export async function removeTask(place: TaskPlace, id: string, ctx: OperationContext): Promise<boolean> {
+  const task = await readFailed(place, id, ctx);
   if (typeof task === "string") return false;
   const success = [deleteOp(place.keys.record(id)), ...task.deleteHistory];
   const request = { compare: [task.unchanged], success, failure: [] };
-  return (await wait.write("removing a task", () => place.store.txn(request, wait.call()))).succeeded;
+  return (await ctx.raceWrite("removing a task", () => place.store.txn(request, ctx.callOptions()))).succeeded;
 }
 
 /** Makes one pass in ID order, so a task that fails again is not retried twice. */
 export async function retryFailed(place: TaskPlace, options?: FailedTasksOptions): Promise<number> {
   const { prefix = "", limit = Number.POSITIVE_INFINITY, ...call } = checkOptions("tasks.retryFailed", options, FAILED);
-  using wait = new Wait(place.store.clock, call);
+  using ctx = new OperationContext(place.store.clock, call);
   const dependents = new Set<string>();
   let retried = 0;
   let cursor: string | null = null;
   while (retried < limit) {
     const size = Math.min(BATCH, limit - retried);
-    const page = await pageOfTasks(place, { ...wait.call(), state: "failed", prefix, cursor, limit: size });
+    const page = await pageOfTasks(place, { ...ctx.callOptions(), state: "failed", prefix, cursor, limit: size });
     const small: FailedTask[] = [];
-    for (const task of await Promise.all(page.tasks.map(({ id }) => readFailed(place, id, wait)))) {
+    for (const task of await Promise.all(page.tasks.map(({ id }) => readFailed(place, id, ctx)))) {
       if (typeof task === "string") continue;
       if (task.history.after?.some(({ type }) => type === place.type)) dependents.add(task.id);
       else if ((task.history.chunks?.count ?? 0) <= 1) small.push(task);
       // One at a time, to bound memory.
-      else if (await resubmit(place, task, call, wait)) retried++;
+      else if (await resubmit(place, task, call, ctx)) retried++;
     }
-    retried += await countTrue(small.map((task) => resubmit(place, task, call, wait)));
+    retried += await countTrue(small.map((task) => resubmit(place, task, call, ctx)));
     cursor = page.cursor;
     if (cursor === null) break;
   }
   // A task retried before its failed dependency would fail again at once.
   const retryInOrder = async (id: string): Promise<void> => {
     if (retried === limit || !dependents.delete(id)) return;
-    const task = await readFailed(place, id, wait);
+    const task = await readFailed(place, id, ctx);
     if (typeof task === "string") return;
     for (const dependency of task.history.after ?? []) {
       if (dependency.type === place.type) await retryInOrder(dependency.id);
     }
-    if (retried < limit && (await resubmit(place, task, call, wait))) retried++;
+    if (retried < limit && (await resubmit(place, task, call, ctx))) retried++;
   };
   for (const id of dependents) await retryInOrder(id);
   return retried;
@@ -95,12 +95,12 @@ export async function retryFailed(place: TaskPlace, options?: FailedTasksOptions
 /** Scans the records, because the index lacks failures that older workers recorded. */
 export async function removeFailed(place: TaskPlace, options?: FailedTasksOptions): Promise<number> {
   options = checkOptions("tasks.removeFailed", options, FAILED);
-  using wait = new Wait(place.store.clock, options);
+  using ctx = new OperationContext(place.store.clock, options);
   const ids: string[] = [];
   for await (const { id } of listTasks(place, { ...options, state: "failed" })) ids.push(id);
   let removed = 0;
   for (let at = 0; at < ids.length; at += BATCH) {
-    removed += await countTrue(ids.slice(at, at + BATCH).map((id) => removeTask(place, id, wait)));
+    removed += await countTrue(ids.slice(at, at + BATCH).map((id) => removeTask(place, id, ctx)));
   }
   return removed;
 }
@@ -112,11 +112,11 @@ async function countTrue(calls: readonly Promise<boolean>[]): Promise<number> {
 async function readFailed(
   { store, keys }: TaskPlace,
   id: string,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<FailedTask | "absent" | "not failed"> {
   const historyKey = keys.history("failed", id);
   const success = [getOp(keys.record(id)), getOp(historyKey)];
-  const { responses } = await wait.for(store.txn({ compare: [], success, failure: [] }, wait.call()));
+  const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
   const kv = rangeAt(responses, 0).kvs[0];
   if (kv === undefined) return "absent";
   if (decodeRecord(kv.key, kv.value).state !== "failed") return "not failed";
@@ -130,16 +130,21 @@ async function readFailed(
   return { id, history, unchanged: comparison(kv.key, { modRevision }), deleteHistory };
 }
 
-async function resubmit(place: TaskPlace, task: FailedTask, call: CallOptions, wait: Wait): Promise<boolean> {
+async function resubmit(
+  place: TaskPlace,
+  task: FailedTask,
+  call: CallOptions,
+  ctx: OperationContext,
+): Promise<boolean> {
   const { id, history } = task;
-  const retained = await readInput(place, history, wait);
+  const retained = await readInput(place, history, ctx);
   if (retained === null) return false;
   const { priority, key, attempts, trace, after = [], blocked = false } = history;
   const job: Job = { id, input: retained.input, key, attempts, trace, joins: after.length > 0 ? true : undefined };
   // Dependencies that were satisfied once may have expired since, or be in a retry of their own.
   const join = blocked ? "all" : "settled";
-  // Without a timeout, `wait.call()` would only add a signal, and a sender with a signal waits while the queue is full.
-  const limits = call.timeoutMs === undefined ? call : wait.call();
+  // Without a timeout, `ctx.callOptions()` would only add a signal, and a sender with a signal waits while the queue is full.
+  const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
   const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
   return await place.enqueue(job, options, {
     compare: [task.unchanged],

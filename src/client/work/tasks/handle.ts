@@ -4,11 +4,11 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, Compare, KeyValue, RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, onceIfZero, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { follow } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import { begunTimes } from "../queue/claimer.ts";
 import { residueOps } from "../queue/sender.ts";
 import type { TaskReference } from "./dependencies.ts";
@@ -70,17 +70,17 @@ export class TaskHandle<Out> implements TaskReference {
   async result(options?: CallOptions): Promise<Out> {
     options = checkOptions("task.result", options, is.CALL);
     const { store, keys, endingsOf } = this.#place;
-    using wait = new Wait(store.clock, onceIfZero(options));
-    if (options.timeoutMs === 0 && (await this.#read(wait.call())).record.state === "open") wait.beforeBlocking();
-    const record = await endingsOf(this.type).of(this.id, wait);
+    using ctx = new OperationContext(store.clock, tryOnceIfZeroTimeout(options));
+    if (options.timeoutMs === 0 && (await this.#read(ctx.callOptions())).record.state === "open") ctx.beforeBlocking();
+    const record = await endingsOf(this.type).of(this.id, ctx);
     if (record.state === "failed") {
       // The failure is certain even if its cause cannot be read.
-      const history = await this.#history(record, wait).catch(() => null);
+      const history = await this.#history(record, ctx).catch(() => null);
       const last = history?.errors?.find(({ attempt }) => attempt === record.attempts);
       throw taskFailed(this.id, record.reason, last?.error);
     }
     if (record.state === "cancelled") throw taskCancelled(this.id);
-    return (await resultOf(store, keys, this.id, record, wait.call())) as Out;
+    return (await resultOf(store, keys, this.id, record, ctx.callOptions())) as Out;
   }
 
   /** Returns the task's status with its input, timestamps, errors and dependencies. @throws QuorateError `TASK_UNKNOWN` */
@@ -110,24 +110,24 @@ export class TaskHandle<Out> implements TaskReference {
 
   /** Deletes a failed task, which frees its ID. @returns false if there is no failed task with this ID */
   async remove(options?: CallOptions): Promise<boolean> {
-    using wait = clusterWait(this.#place.store, checkOptions("task.remove", options, is.CALL));
-    return await removeTask(this.#place, this.id, wait);
+    using ctx = clusterContext(this.#place.store, checkOptions("task.remove", options, is.CALL));
+    return await removeTask(this.#place, this.id, ctx);
   }
 
   async #withDetails(status: TaskStatus<Out>, record: TaskRecord, options: CallOptions): Promise<TaskDetails<Out>> {
-    using wait = new Wait(this.#place.store.clock, options);
-    const history = await this.#history(record, wait);
+    using ctx = new OperationContext(this.#place.store.clock, options);
+    const history = await this.#history(record, ctx);
     const { submittedAt, startedAt, finishedAt, errors = [], after = [] } = history;
     const dueAt = record.state === "open" && status.state === "waiting" ? record.dueMs : undefined;
     const times = Object.entries({ submittedAt, dueAt, startedAt, finishedAt }).filter(([, at]) => at !== undefined);
-    return { ...status, ...(await readInput(this.#place, history, wait)), ...Object.fromEntries(times), errors, after };
+    return { ...status, ...(await readInput(this.#place, history, ctx)), ...Object.fromEntries(times), errors, after };
   }
 
-  async #history(record: TaskRecord, wait: Wait): Promise<History> {
-    if (record.state === "open") return await readOpenHistory(this.#place, this.id, record, wait);
+  async #history(record: TaskRecord, ctx: OperationContext): Promise<History> {
+    if (record.state === "open") return await readOpenHistory(this.#place, this.id, record, ctx);
     if (record.state === "done" && record.history !== undefined) return record.history;
     const { store, keys } = this.#place;
-    const { kvs } = await wait.for(store.range(rangeRequest(keys.history(record.state, this.id)), wait.call()));
+    const { kvs } = await ctx.race(store.range(rangeRequest(keys.history(record.state, this.id)), ctx.callOptions()));
     return decodeHistory(kvs[0]);
   }
 
@@ -170,8 +170,8 @@ export class TaskHandle<Out> implements TaskReference {
     const { signal } = checkOptions("task.progress", options, is.SIGNAL);
     const { store, keys } = this.#place;
     const end = new AbortController();
-    using wait = new Wait(store.clock, signal === undefined ? {} : { signal });
-    wait.signal.addEventListener("abort", () => end.abort(), { once: true });
+    using ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
+    ctx.signal.addEventListener("abort", () => end.abort(), { once: true });
     const [progress, record] = [keys.progress(this.id), keys.record(this.id)];
     // The record decides on the end; it is written in the revision that deletes the progress.
     const ended = this.result({ signal: end.signal }).then(
@@ -198,13 +198,13 @@ export class TaskHandle<Out> implements TaskReference {
   async cancel(options?: CallOptions): Promise<boolean> {
     options = checkOptions("task.cancel", options, is.CALL);
     const { store, keys, kept, layout } = this.#place;
-    using wait = clusterWait(store, options);
+    using ctx = clusterContext(store, options);
     for (;;) {
-      const { record, kv } = await this.#read(wait.call());
+      const { record, kv } = await this.#read(ctx.callOptions());
       if (record.state !== "open") return false;
-      const lease = await kept.lease(wait);
+      const lease = await kept.lease(ctx);
       const { lane, priority, token, dueMs = 0 } = record;
-      const open = await readOpenHistory(this.#place, this.id, record, wait, { skipLargeInput: true });
+      const open = await readOpenHistory(this.#place, this.id, record, ctx, { skipLargeInput: true });
       const history = { ...open, finishedAt: store.clock.wallClock() };
       const { commit } = finishWrites(keys, { id: this.id, token }, { state: "cancelled" }, history, lease);
       const chunks = layout.chunks(token);
@@ -232,7 +232,7 @@ export class TaskHandle<Out> implements TaskReference {
       try {
         const { succeeded } = await store.txn(
           { compare: [isAsRead], success: [chain(steps)], failure: [] },
-          wait.call(),
+          ctx.callOptions(),
         );
         if (succeeded) return true;
       } catch (error) {

@@ -7,7 +7,7 @@
  */
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { hex } from "../../kv/ordered-ids.ts";
 import { getOp, putOp, rangeAt } from "../../kv/requests.ts";
@@ -84,7 +84,7 @@ export async function readOpenHistory(
   place: TaskPlace,
   id: string,
   record: Omit<OpenRecord, "state">,
-  wait: Wait,
+  ctx: OperationContext,
   { skipLargeInput = false }: { readonly skipLargeInput?: boolean } = {},
 ): Promise<History> {
   const { store, keys, layout } = place;
@@ -97,7 +97,7 @@ export async function readOpenHistory(
     keys.blockedMessage(id),
     keys.keyedMessage(record),
   ].map((key) => getOp(key));
-  const { responses } = await wait.for(store.txn({ compare: [], success, failure: [] }, wait.call()));
+  const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
   const [blocked, released, ...messages] = success.map((_, at) => rangeAt(responses, at).kvs[0]);
   const message = messages.find((kv) => kv !== undefined);
   const known = { errors, startedAt: errors?.at(-1)?.startedAt };
@@ -112,7 +112,7 @@ export async function readOpenHistory(
     if (count > 0 && skipLargeInput) return { ...known, after, submittedAt: at };
     const job = decodeJson(
       message.key,
-      count === 0 ? payload : await chunksAt(place, layout.chunks(token), count, wait),
+      count === 0 ? payload : await chunksAt(place, layout.chunks(token), count, ctx),
     );
     return { ...known, after, ...historyOfJob(Object(job) as Job, at, priority) };
   } catch (error) {
@@ -125,13 +125,13 @@ export async function readOpenHistory(
 export async function readInput(
   place: TaskPlace,
   { input, chunks }: History,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<{ readonly input: unknown } | null> {
   if (input !== undefined) return { input: input === "" ? undefined : JSON.parse(input) };
   if (chunks === undefined) return null;
   try {
     return {
-      input: JSON.parse(textOf(await chunksAt(place, place.keys.inputChunks(chunks.token), chunks.count, wait))),
+      input: JSON.parse(textOf(await chunksAt(place, place.keys.inputChunks(chunks.token), chunks.count, ctx))),
     };
   } catch (error) {
     if (!hasCode(error, "MALFORMED")) throw error;
@@ -139,6 +139,6 @@ export async function readInput(
   }
 }
 
-function chunksAt({ store }: TaskPlace, prefix: ByteString, count: number, wait: Wait): Promise<ByteString> {
-  return readChunks(async (request) => (await wait.for(store.range(request, wait.call()))).kvs, prefix, count);
+function chunksAt({ store }: TaskPlace, prefix: ByteString, count: number, ctx: OperationContext): Promise<ByteString> {
+  return readChunks(async (request) => (await ctx.race(store.range(request, ctx.callOptions()))).kvs, prefix, count);
 }

@@ -12,7 +12,7 @@
 
 import type { ByteString, Compare, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { malformed } from "../../kv/errors.ts";
 import {
   comparison,
@@ -73,19 +73,19 @@ export class Gate {
 
   async #look(part: ByteString): Promise<void> {
     const { store } = this.#place;
-    using wait = new Wait(store.clock, { signal: this.#closing.signal });
+    using ctx = new OperationContext(store.clock, { signal: this.#closing.signal });
     const backoff = new Backoff(store.random, 50, 5_000);
     try {
-      while (!wait.over && this.#looking.get(part) === true) {
+      while (!ctx.isDone && this.#looking.get(part) === true) {
         this.#looking.set(part, false);
         try {
-          await wait.sleep(store.random.uint32() % JITTER_MS);
-          if (await this.#letIn(part, wait)) this.#looking.set(part, true);
+          await ctx.sleep(store.random.uint32() % JITTER_MS);
+          if (await this.#letIn(part, ctx)) this.#looking.set(part, true);
           backoff.reset();
         } catch (error) {
-          if (wait.over || isLasting(error)) return;
+          if (ctx.isDone || isLasting(error)) return;
           this.#looking.set(part, true);
-          await wait.sleep(backoff.next()).catch(() => undefined);
+          await ctx.sleep(backoff.next()).catch(() => undefined);
         }
       }
     } finally {
@@ -94,21 +94,21 @@ export class Gate {
   }
 
   /** Returns whether it is worth another look at once. */
-  async #letIn(part: ByteString, wait: Wait): Promise<boolean> {
+  async #letIn(part: ByteString, ctx: OperationContext): Promise<boolean> {
     const { store, keys } = this.#place;
-    const look = await this.#read(part, wait);
+    const look = await this.#read(part, ctx);
     if (look.waiting.length === 0) {
       if (look.mark === 0) return false;
       // Whoever comes puts the mark again.
       const mark = keys.keyMark(part);
       const { key, rangeEnd } = prefixRange(keys.keyed(part));
       const compare = [comparison(mark, { modRevision: look.mark }), isAbsent(key, rangeEnd)];
-      await wait.for(store.txn({ compare, success: [deleteOp(mark)], failure: [] }, wait.call()));
+      await ctx.race(store.txn({ compare, success: [deleteOp(mark)], failure: [] }, ctx.callOptions()));
       return false;
     }
     // Tasks admitted during a pause would all start at its end, exceeding the rate.
     if (look.isPaused && this.#limits.rate !== undefined) {
-      this.#resumed ??= this.#untilResumed(wait).finally(() => {
+      this.#resumed ??= this.#untilResumed(ctx).finally(() => {
         this.#resumed = null;
       });
       await this.#resumed;
@@ -116,20 +116,20 @@ export class Gate {
     }
     const chosen = look.waiting.slice(0, look.free);
     if (chosen.length === 0) return false;
-    const { compare, success, lease } = await this.#entrance(part, look, chosen, wait);
-    const { succeeded } = await wait.for(store.txn({ compare, success, failure: [] }, wait.call()));
+    const { compare, success, lease } = await this.#entrance(part, look, chosen, ctx);
+    const { succeeded } = await ctx.race(store.txn({ compare, success, failure: [] }, ctx.callOptions()));
     // A lease on which nothing hangs would end by itself.
     if (!succeeded && lease !== null) store.revokeLease(lease).catch(() => undefined);
     return !succeeded || chosen.length < look.waiting.length;
   }
 
-  async #untilResumed(wait: Wait): Promise<void> {
+  async #untilResumed(ctx: OperationContext): Promise<void> {
     const { store, layout } = this.#place;
-    do await wait.sleep(PAUSE_POLL_MS);
-    while ((await wait.for(store.range(rangeRequest(layout.paused), wait.call()))).count > 0);
+    do await ctx.sleep(PAUSE_POLL_MS);
+    while ((await ctx.race(store.range(rangeRequest(layout.paused), ctx.callOptions()))).count > 0);
   }
 
-  async #read(part: ByteString, wait: Wait): Promise<Look> {
+  async #read(part: ByteString, ctx: OperationContext): Promise<Look> {
     const { store, keys } = this.#place;
     const success = [
       getOp(keys.keyMark(part)),
@@ -138,7 +138,7 @@ export class Gate {
       getOp(keys.window(part)),
       getOp(this.#place.layout.paused),
     ];
-    const { responses, header } = await wait.for(store.txn({ compare: [], success, failure: [] }, wait.call()));
+    const { responses, header } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
     const [mark, window] = [rangeAt(responses, 0).kvs[0], rangeAt(responses, 3).kvs[0]];
     const { concurrency = Number.POSITIVE_INFINITY, rate } = this.#limits;
     const inWindow = rate === undefined ? Number.POSITIVE_INFINITY : rate.limit - Number(window?.value ?? 0);
@@ -156,7 +156,7 @@ export class Gate {
     part: ByteString,
     { revision, window }: Look,
     chosen: readonly KeyValue[],
-    wait: Wait,
+    ctx: OperationContext,
   ): Promise<{ readonly compare: Compare[]; readonly success: RequestOp[]; readonly lease: LeaseId | null }> {
     const { store, keys, layout } = this.#place;
     const { concurrency, rate } = this.#limits;
@@ -183,7 +183,7 @@ export class Gate {
     const at = keys.window(part);
     compare.push(comparison(at, { modRevision: window?.modRevision ?? 0 }));
     const seconds = Math.ceil(rate.windowMs / 1_000);
-    const granted = window === undefined ? (await wait.for(store.grantLease(seconds, 0n, wait.call()))).id : null;
+    const granted = window === undefined ? (await ctx.race(store.grantLease(seconds, 0n, ctx.callOptions()))).id : null;
     success.push(putOp(at, `${Number(window?.value ?? 0) + chosen.length}`, window?.lease ?? granted ?? 0n));
     return { compare, success, lease: granted };
   }

@@ -3,7 +3,7 @@ import { badValue, checkOptions, nullable, type Spec } from "../../../shared/arg
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../../connection/store.ts";
-import { Wait } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { textOfPart } from "../../kv/names.ts";
 import { getOp, prefixEnd, rangeAt, rangeRequest } from "../../kv/requests.ts";
@@ -75,8 +75,8 @@ export async function countTasks(
 export async function pageOfTasks(place: TaskPlace, options?: TaskPageOptions): Promise<TaskPage> {
   const { state, prefix = "", limit = 50, cursor = null, ...call } = checkOptions("tasks.page", options, PAGE);
   const { store, layout } = place;
-  using wait = new Wait(store.clock, call);
-  const sources = sourcesOf(place, state, encodeURIComponent(prefix), wait);
+  using ctx = new OperationContext(store.clock, call);
+  const sources = sourcesOf(place, state, encodeURIComponent(prefix), ctx);
   let last = `${layout.prefix}${cursor ?? ""}`;
   const first = cursor === null ? 0 : sources.findIndex((source) => last.startsWith(source.prefix));
   if (first < 0) throw badValue(cursor, "tasks.page", "cursor", "use a cursor with the state and prefix of its page");
@@ -91,14 +91,14 @@ export async function pageOfTasks(place: TaskPlace, options?: TaskPageOptions): 
       if (reads++ === MAX_READS) return page(false);
       const from = last.startsWith(start) ? `${last}\0` : start;
       const request = rangeRequest(from, { rangeEnd: prefixEnd(start), limit: KEYS_PER_READ, keysOnly });
-      const found = await wait.for(store.range(request, wait.call()));
+      const found = await ctx.race(store.range(request, ctx.callOptions()));
       if (tasks.size === limit && found.kvs.length > 0) return page(false);
       const listed = await Promise.all(found.kvs.map(async (kv) => await taskOf(kv)));
       const summaries = await summarize(
         place,
         listed.filter((task) => task !== null),
         state,
-        wait.call(),
+        ctx.callOptions(),
       );
       for (const [at, { key }] of found.kvs.entries()) {
         if (tasks.size === limit) return page(false);
@@ -116,7 +116,7 @@ function sourcesOf(
   place: TaskPlace,
   state: TaskState | undefined,
   idPrefix: ByteString,
-  wait: Wait,
+  ctx: OperationContext,
 ): readonly Source[] {
   const { keys, layout } = place;
   const index = (prefix: ByteString): Source => ({
@@ -127,7 +127,7 @@ function sourcesOf(
   const messages = (prefix: ByteString): Source => ({
     prefix,
     keysOnly: false,
-    taskOf: (kv) => taskOfMessage(place, kv, wait),
+    taskOf: (kv) => taskOfMessage(place, kv, ctx),
   });
   if (state === "failed" || state === "cancelled") return [index(keys.histories(state))];
   // Messages are not sorted by ID, so a prefix search reads the records.
@@ -135,7 +135,7 @@ function sourcesOf(
     if (state === "blocked") return [index(keys.blockedMessages), messages(keys.allKeyed)];
     if (state === "waiting") return [messages(layout.allDelayed), messages(keys.readyMessages)];
     if (state === "running")
-      return [{ prefix: keys.claims, keysOnly: true, taskOf: (kv) => taskOfClaim(place, kv, wait) }];
+      return [{ prefix: keys.claims, keysOnly: true, taskOf: (kv) => taskOfClaim(place, kv, ctx) }];
   }
   const taskOf = ({ key, value }: KeyValue): Listed => ({
     id: textOfPart(key.slice(keys.records.length)),
@@ -145,28 +145,28 @@ function sourcesOf(
 }
 
 /** A claim's key has the message's partition and token, but not its priority. */
-async function taskOfClaim(place: TaskPlace, { key }: KeyValue, wait: Wait): Promise<Listed | null> {
+async function taskOfClaim(place: TaskPlace, { key }: KeyValue, ctx: OperationContext): Promise<Listed | null> {
   const { store, keys, layout } = place;
   const lane = Number.parseInt(key.slice(keys.claims.length), 16);
   const success = Array.from({ length: LOWEST_PRIORITY + 1 }, (_, priority) =>
     getOp(layout.message(lane, priority, tokenOf(key))),
   );
-  const { responses } = await wait.for(store.txn({ compare: [], success, failure: [] }, wait.call()));
+  const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
   const [message] = success.flatMap((_, at) => rangeAt(responses, at).kvs);
-  return message === undefined ? null : await taskOfMessage(place, message, wait);
+  return message === undefined ? null : await taskOfMessage(place, message, ctx);
 }
 
 /** The ID is the first member of a job's JSON, so the first chunk of a large job is enough. */
 async function taskOfMessage(
   { store, layout }: TaskPlace,
   { key, value }: KeyValue,
-  wait: Wait,
+  ctx: OperationContext,
 ): Promise<Listed | null> {
   const { envelope, payload } = decodeAny(key, value, 0);
   const start =
     envelope.c === undefined
       ? payload
-      : (await wait.for(store.range(rangeRequest(layout.chunk(tokenOf(key), 0)), wait.call()))).kvs[0]?.value;
+      : (await ctx.race(store.range(rangeRequest(layout.chunk(tokenOf(key), 0)), ctx.callOptions()))).kvs[0]?.value;
   const quoted = /^\{"id":("(?:[^"\\]|\\.)+")/.exec(start ?? "")?.[1];
   return quoted === undefined ? null : { id: decodeJson(key, quoted) as string };
 }

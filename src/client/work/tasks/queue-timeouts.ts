@@ -10,7 +10,7 @@ import { isResponseLost, noSpaceOf } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { isAbsent, putOp } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
 import { encodeJson, type TaskKeys } from "./record.ts";
 
@@ -33,10 +33,10 @@ export class Tickets {
   async open(id: string, ms: number, options: CallOptions): Promise<void> {
     period(ms, "tasks.submit", "queueMs plus delayMs");
     const store = this.#store;
-    using wait = clusterWait(store, options);
+    using ctx = clusterContext(store, options);
     const ticket = this.#keys.ticket(id);
     for (;;) {
-      const lease = await this.#shelf(ms).lease(wait);
+      const lease = await this.#shelf(ms).lease(ctx);
       const request = {
         // One that is there is of a submit that came to nothing: its time began before this one's.
         compare: [isAbsent(this.#keys.record(id))],
@@ -44,11 +44,12 @@ export class Tickets {
         failure: [],
       };
       try {
-        await wait.for(store.txn(request, wait.call()));
+        await ctx.race(store.txn(request, ctx.callOptions()));
         return;
       } catch (error) {
         // Not in time: with another lease. One whose answer was lost is not put twice.
-        if (!(hasCode(error, "LEASE_NOT_FOUND") || isResponseLost(error)) || wait.over) throw noSpaceOf(error) ?? error;
+        if (!(hasCode(error, "LEASE_NOT_FOUND") || isResponseLost(error)) || ctx.isDone)
+          throw noSpaceOf(error) ?? error;
         this.#shelves.delete(ms);
       }
     }

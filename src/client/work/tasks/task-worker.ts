@@ -10,9 +10,9 @@ import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { type RetryPolicy, retryDelayMs } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { endOf } from "../../context/background.ts";
+import { endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
@@ -88,7 +88,7 @@ export class TaskWorker implements AsyncDisposable {
       this.#stop.abort();
       await watching;
     };
-    this.ended = endOf(parts.place.store, work());
+    this.ended = endedPromise(parts.place.store, work());
   }
 
   /** IDs of the tasks that this worker is running. */
@@ -120,9 +120,9 @@ export class TaskWorker implements AsyncDisposable {
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("worker.drain", options, is.CALL);
     const { consumer, place } = this.#parts;
-    using wait = new Wait(place.store.clock, options);
+    using ctx = new OperationContext(place.store.clock, options);
     try {
-      await wait.for(Promise.all([consumer.close(), this.ended]));
+      await ctx.race(Promise.all([consumer.close(), this.ended]));
     } catch (error) {
       if (error instanceof QuorateError) for (const attempt of this.#running.values()) attempt.abort(error);
       throw error;
@@ -332,8 +332,8 @@ export class TaskWorker implements AsyncDisposable {
 
   async #dependencies({ delivery, after }: ClaimedTask): Promise<readonly TaskOutcome[]> {
     const { store } = this.#parts.place;
-    using wait = new Wait(store.clock, { signal: delivery.signal });
-    return await outcomesOf(store, after, wait);
+    using ctx = new OperationContext(store.clock, { signal: delivery.signal });
+    return await outcomesOf(store, after, ctx);
   }
 
   async #followSignals(): Promise<void> {

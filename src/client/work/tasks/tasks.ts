@@ -16,10 +16,10 @@ import { checkOptions, invalidArgument } from "../../../shared/arguments/check.t
 import { jsonValue } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { onceIfZero } from "../../context/operation-context.ts";
+import { tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { type Codec, json } from "../../kv/codec.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
-import { Stamps } from "../../kv/ordered-ids.ts";
+import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { getOp, isAbsent, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
@@ -72,7 +72,7 @@ const SUBMIT_BATCH = 1_024;
 /** `checkSubmission` has checked the input. */
 const JOB: Codec<Job> = { ...json<Job>(), encode: (job) => JSON.stringify(job) };
 
-const sharedStamps = new SharedState<Stamps>();
+const sharedStamps = new SharedState<OrderedIds>();
 const sharedTickets = new SharedState<Tickets>();
 const sharedEndings = new SharedState<Endings>();
 
@@ -82,7 +82,7 @@ export class TaskType<In, Out, Parsed = In> {
   readonly #destination: Destination;
   readonly #queue: Queue<Job>;
   readonly #place: TaskPlace;
-  readonly #stamps: Stamps;
+  readonly #orderedIds: OrderedIds;
   readonly #options: Partial<ValidatedTaskOptions>;
   readonly #tickets: Tickets;
 
@@ -99,7 +99,7 @@ export class TaskType<In, Out, Parsed = In> {
     const limits = { attempts: Number.POSITIVE_INFINITY, maxLength };
     const owner = { kind: "task", lastAttempt: attempts, backlogPrefixes: [keys.blockedMessages, keys.allKeyed] };
     this.#queue = new Queue<Job>(sessions, writers, name, JOB, limits, owner);
-    this.#stamps = sharedStamps.get(store, name, () => new Stamps(store));
+    this.#orderedIds = sharedStamps.get(store, name, () => new OrderedIds(store));
     const kept = sharedLeases(store, keys.records, keepMs, KEPT_MARGIN_MS);
     this.#place = {
       type: name,
@@ -165,11 +165,11 @@ export class TaskType<In, Out, Parsed = In> {
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, {}, ({ headers }) => this.#submit(input, options, beside, headers));
     }
-    const { id = this.#stamps.next(), queueMs, key, after = [], delayMs = 0 } = options;
+    const { id = this.#orderedIds.next(), queueMs, key, after = [], delayMs = 0 } = options;
     // JSON cannot represent Infinity.
     const attempts = options.attempts && Math.min(options.attempts, Number.MAX_SAFE_INTEGER);
     const job: Job = { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined };
-    if (queueMs !== undefined) await this.#tickets.open(id, delayMs + queueMs, onceIfZero(options));
+    if (queueMs !== undefined) await this.#tickets.open(id, delayMs + queueMs, tryOnceIfZeroTimeout(options));
     const record = this.#place.keys.record(id);
     const isNew = await this.#enqueue(job, options, {
       compare: [isAbsent(record), ...(beside.compare ?? [])],

@@ -12,9 +12,9 @@ import { MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, type Wait } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { identifier, keyPart } from "../../kv/names.ts";
-import { STAMP_LENGTH, Stamps } from "../../kv/ordered-ids.ts";
+import { OrderedIds, STAMP_LENGTH } from "../../kv/ordered-ids.ts";
 import { comparison, getOp, isAbsent, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
 import { outcomeUnknown } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
@@ -74,7 +74,7 @@ const MOST_BYTES = 700_000;
 export class Publisher {
   readonly #layout: TopicLayout;
   readonly #sessions: SessionSource;
-  readonly #stamps: Stamps;
+  readonly #orderedIds: OrderedIds;
   readonly #lines: readonly Line[];
   #combiner: Combiner | null = null;
   #planned = false;
@@ -84,7 +84,7 @@ export class Publisher {
   constructor(layout: TopicLayout, sessions: SessionSource) {
     this.#layout = layout;
     this.#sessions = sessions;
-    this.#stamps = new Stamps(sessions.store);
+    this.#orderedIds = new OrderedIds(sessions.store);
     this.#lines = Array.from({ length: layout.partitions }, () => ({
       waiting: [],
       isUnderWay: false,
@@ -94,12 +94,12 @@ export class Publisher {
   }
 
   /** @throws QuorateError `OUTCOME_UNKNOWN`, `INVALID_ARGUMENT` */
-  async publish(payload: ByteString, options: PublishOptions, wait: Wait): Promise<Published> {
+  async publish(payload: ByteString, options: PublishOptions, ctx: OperationContext): Promise<Published> {
     const { key, headers } = options;
     const partition = key === undefined ? this.#partition : this.#layout.partitionOf(keyPart(key, "a message's key"));
-    const session = await this.#sessions.current(wait.call());
-    const token = this.#stamps.next();
-    const chunks = await putChunks(session, (at) => this.#layout.chunk(token, at), payload, wait);
+    const session = await this.#sessions.current(ctx.callOptions());
+    const token = this.#orderedIds.next();
+    const chunks = await putChunks(session, (at) => this.#layout.chunk(token, at), payload, ctx);
     const envelope: TopicEnvelope = {
       ...(key === undefined ? {} : { k: key }),
       ...(headers === undefined ? {} : { h: headers }),
@@ -110,7 +110,7 @@ export class Publisher {
     const outgoing: Outgoing = { value, token, chunks, session, resolve, reject };
     const { waiting } = this.#lines[partition] as Line;
     waiting.push(outgoing);
-    wait.onEnd((reason) => reject(withdraw(waiting, outgoing) ? reason : outcomeUnknown("a message", reason)));
+    ctx.onEnd((reason) => reject(withdraw(waiting, outgoing) ? reason : outcomeUnknown("a message", reason)));
     this.#plan();
     try {
       return await promise;
@@ -122,11 +122,15 @@ export class Publisher {
   }
 
   /** Publishes to one partition in array order. Small messages would overtake one whose chunks are being written. */
-  async publishInOrder(payloads: readonly ByteString[], options: PublishOptions, wait: Wait): Promise<Published[]> {
+  async publishInOrder(
+    payloads: readonly ByteString[],
+    options: PublishOptions,
+    ctx: OperationContext,
+  ): Promise<Published[]> {
     const runs: Published[][] = [];
     let run: Promise<Published>[] = [];
     for (const payload of payloads) {
-      run.push(this.publish(payload, options, wait));
+      run.push(this.publish(payload, options, ctx));
       if (!isChunked(payload)) continue;
       runs.push(await Promise.all(run));
       run = [];
@@ -168,7 +172,7 @@ export class Publisher {
     const end = prefixEnd(log);
     const floor = this.#layout.floor(partition);
     for (;;) {
-      const places = batch.map(() => this.#stamps.nextStamp());
+      const places = batch.map(() => this.#orderedIds.nextStamp());
       const from = `${log}${places[0]}`;
       const last = getOp(from, { rangeEnd: end, limit: 1, sortOrder: 2, keysOnly: true });
       const isFloor = comparison(floor, { modRevision: line.floorRevision });
@@ -203,12 +207,12 @@ export class Publisher {
   ): Promise<boolean> {
     const answered = stepped.responses === null ? await combiner.readAll(ways) : stepped.responses;
     const [last] = rangeAt(answered, 0).kvs;
-    if (last !== undefined) this.#stamps.seen(last.key.slice(from, from + STAMP_LENGTH));
+    if (last !== undefined) this.#orderedIds.seen(last.key.slice(from, from + STAMP_LENGTH));
     const [floor] = rangeAt(answered, 1).kvs;
     const isNews = (floor?.modRevision ?? 0) !== line.floorRevision;
     if (isNews) {
       // The floor is absent after a restore, or if the topic was deleted.
-      if (floor !== undefined) this.#stamps.seen(floor.value);
+      if (floor !== undefined) this.#orderedIds.seen(floor.value);
       line.floorRevision = floor?.modRevision ?? 0;
     }
     // An answer that was lost: it may be gone again.

@@ -9,7 +9,7 @@
 
 import type { ByteString, Compare, KeyValue, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { stampOfTime } from "../../kv/ordered-ids.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { bytesOfMessage, placeOfMessage, type TopicLayout } from "./layout.ts";
@@ -61,15 +61,15 @@ export class Trimmer {
   }
 
   /** Returns how many messages it took away. */
-  async trim(wait: Wait): Promise<number> {
+  async trim(ctx: OperationContext): Promise<number> {
     let taken = 0;
     for (let partition = 0; partition < this.#layout.partitions; partition++) {
-      const cuts = [this.#byTime(), await this.#bySize(partition, wait)].filter((cut) => cut !== null);
+      const cuts = [this.#byTime(), await this.#bySize(partition, ctx)].filter((cut) => cut !== null);
       if (cuts.length === 0) continue;
       // Whichever of the two wants more.
       const cut = cuts.reduce((a, b) => (a > b ? a : b));
       for (;;) {
-        const count = await this.#cut(partition, cut, wait);
+        const count = await this.#cut(partition, cut, ctx);
         if (count === 0) break;
         taken += count;
       }
@@ -84,15 +84,15 @@ export class Trimmer {
   }
 
   /** Before this place all is too much. */
-  async #bySize(partition: number, wait: Wait): Promise<ByteString | null> {
+  async #bySize(partition: number, ctx: OperationContext): Promise<ByteString | null> {
     const { retainBytes } = this.#retention;
     if (retainBytes === undefined) return null;
     const layout = this.#layout;
     const blocks = this.#blocks[partition] as Block[];
     for (;;) {
       const { key, rangeEnd } = layout.after(partition, blocks.at(-1)?.lastPlace ?? BEGINNING);
-      const { kvs } = await wait.for(
-        this.#store.range(rangeRequest(key, { rangeEnd, limit: PAGE, keysOnly: true }), wait.call()),
+      const { kvs } = await ctx.race(
+        this.#store.range(rangeRequest(key, { rangeEnd, limit: PAGE, keysOnly: true }), ctx.callOptions()),
       );
       const last = kvs.at(-1);
       if (last === undefined) break;
@@ -111,11 +111,11 @@ export class Trimmer {
   }
 
   /** Takes a page of what is before the cut. Returns how many. */
-  async #cut(partition: number, cut: ByteString, wait: Wait): Promise<number> {
+  async #cut(partition: number, cut: ByteString, ctx: OperationContext): Promise<number> {
     const layout = this.#layout;
     const [log, large] = [layout.log(partition), layout.allLarge(partition)];
     const groups = layout.positions(partition);
-    const { responses: found, revision } = await this.#read(wait, [
+    const { responses: found, revision } = await this.#read(ctx, [
       getOp(log, { rangeEnd: `${log}${cut}`, limit: PAGE, keysOnly: true }),
       getOp(groups, { rangeEnd: prefixEnd(groups) }),
       getOp(large, { rangeEnd: `${large}${cut}`, limit: MOST_LARGE }),
@@ -133,12 +133,12 @@ export class Trimmer {
     const last = places.at(-1);
     if (last === undefined) return 0;
     const behind = positions.filter(({ value }) => value < last);
-    const losses = await this.#losses(partition, behind, places, wait);
+    const losses = await this.#losses(partition, behind, places, ctx);
     const gone = layout.upTo(partition, last);
     const chunks = largeOnes
       .filter(({ key }) => key.slice(large.length) <= last)
       .map(({ value }) => layout.chunks(value));
-    const { succeeded } = await wait.write("topic.trim", () =>
+    const { succeeded } = await ctx.raceWrite("topic.trim", () =>
       this.#store.txn(
         {
           compare: [
@@ -156,7 +156,7 @@ export class Trimmer {
           ],
           failure: [],
         },
-        wait.call(),
+        ctx.callOptions(),
       ),
     );
     return succeeded ? places.length : 0;
@@ -174,13 +174,13 @@ export class Trimmer {
     partition: number,
     behind: readonly KeyValue[],
     places: readonly ByteString[],
-    wait: Wait,
+    ctx: OperationContext,
   ): Promise<readonly { readonly condition: Compare; readonly put: RequestOp }[]> {
     if (behind.length === 0) return [];
     const layout = this.#layout;
     const keys = behind.map(({ key }) => layout.group(layout.groupOfPosition(partition, key)).lost(partition));
     const { responses: found } = await this.#read(
-      wait,
+      ctx,
       keys.map((key) => getOp(key)),
     );
     return keys.map((key, at) => {
@@ -199,10 +199,12 @@ export class Trimmer {
   }
 
   async #read(
-    wait: Wait,
+    ctx: OperationContext,
     success: readonly RequestOp[],
   ): Promise<{ readonly responses: readonly ResponseOp[]; readonly revision: number }> {
-    const { responses, header } = await wait.for(this.#store.txn({ compare: [], success, failure: [] }, wait.call()));
+    const { responses, header } = await ctx.race(
+      this.#store.txn({ compare: [], success, failure: [] }, ctx.callOptions()),
+    );
     return { responses, revision: header.revision };
   }
 }

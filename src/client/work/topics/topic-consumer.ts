@@ -14,7 +14,7 @@ import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { reasonOf } from "../../context/error-message.ts";
-import { hasCode, Wait } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { type Followed, follow, type KeyRange } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, isAbsent, prefixEnd, prefixRange, putOp } from "../../kv/requests.ts";
 import { rendezvous } from "../../placement/rendezvous.ts";
@@ -65,7 +65,7 @@ export interface TopicConsumerParts<T> {
   readonly decode: (payload: ByteString) => T;
   readonly attempts: number;
   /** Sees to it that the group exists. */
-  readonly ensure: (wait: Wait) => Promise<void>;
+  readonly ensure: (ctx: OperationContext) => Promise<void>;
   /** Now and then. */
   readonly tend: () => void;
 }
@@ -123,7 +123,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const { max = 1, ...options } = checkOptions("consumer.receive", given, RECEIVE);
     const call = this.#running === null ? firstReceive(options) : options;
     this.#running ??= this.#run();
-    using wait = new Wait(this.#clock, call);
+    using ctx = new OperationContext(this.#clock, call);
     for (;;) {
       const loss = this.#losses.shift();
       if (loss !== undefined) throw messagesLost(this.#parts.what, loss.count, loss.partition, loss.offset);
@@ -131,7 +131,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
       if (ready.length > 0) return ready;
       if (this.#failure !== null) throw this.#failure;
       if (this.#closing.signal.aborted) return [];
-      await this.#comeUp(wait);
+      await this.#comeUp(ctx);
     }
   }
 
@@ -199,15 +199,15 @@ export class TopicConsumer<T> implements AsyncDisposable {
       }),
     ]);
     while (!this.#closing.signal.aborted && this.#failure === null) {
-      using wait = new Wait(this.#clock, { signal: this.#closing.signal });
+      using ctx = new OperationContext(this.#clock, { signal: this.#closing.signal });
       try {
-        await ensure(wait);
-        await this.#runIn(await sessions.current(wait.call()));
+        await ensure(ctx);
+        await this.#runIn(await sessions.current(ctx.callOptions()));
         backoff.reset();
       } catch (error) {
         if (this.#closing.signal.aborted) break;
         if (isHopeless(error)) this.#failure = error;
-        else await wait.sleep(backoff.next()).catch(() => undefined);
+        else await ctx.sleep(backoff.next()).catch(() => undefined);
       }
     }
     for (const message of this.#ready.splice(0)) message.unused();
@@ -222,14 +222,14 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const { group, sessions, tend } = this.#parts;
     const self = `${session.id.toString(16)}.${session.nextNumber()}`;
     const combiner = new Combiner(sessions.store, session, group.writers);
-    using wait = new Wait(this.#clock, { signal: this.#closing.signal }, session);
+    using ctx = new OperationContext(this.#clock, { signal: this.#closing.signal }, session);
     const member = group.member(self);
     const joined = await combiner.add({
       request: { compare: [], success: [putOp(member, "", session.id)], failure: [] },
     });
     this.#isStale = true;
     try {
-      while (!wait.over) {
+      while (!ctx.isDone) {
         const wakeups = this.#wakeups;
         if (this.#isStale) {
           this.#isStale = false;
@@ -238,7 +238,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
         }
         this.#handOut();
         tend();
-        if (wakeups === this.#wakeups) await this.#idle(wait);
+        if (wakeups === this.#wakeups) await this.#idle(ctx);
       }
     } finally {
       await combiner.discard(member, joined.revision);
@@ -403,7 +403,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   }
 
   /** Until something changed, is due, or it is time to look. */
-  async #idle(wait: Wait): Promise<void> {
+  async #idle(ctx: OperationContext): Promise<void> {
     const now = this.#clock.now();
     const { random } = this.#parts.sessions.store;
     const poll = this.#options.pollMs * (0.75 + random.uint32() / 2 ** 33);
@@ -417,29 +417,29 @@ export class TopicConsumer<T> implements AsyncDisposable {
       this.#stir();
     });
     try {
-      await this.#change(wait);
+      await this.#change(ctx);
     } finally {
       timer.cancel();
     }
   }
 
   /** Until the loop has something to do. */
-  async #change(wait: Wait): Promise<void> {
+  async #change(ctx: OperationContext): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#resume = resolve;
     try {
-      await wait.for(promise);
+      await ctx.race(promise);
     } finally {
       this.#resume = null;
     }
   }
 
   /** Until it is a receiver's turn. */
-  async #comeUp(wait: Wait): Promise<void> {
+  async #comeUp(ctx: OperationContext): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#receivers.push(resolve);
     try {
-      await wait.for(promise);
+      await ctx.race(promise);
     } catch (error) {
       const at = this.#receivers.indexOf(resolve);
       if (at >= 0) this.#receivers.splice(at, 1);

@@ -8,7 +8,7 @@ import type { ReadOptions } from "../../connection/store.ts";
 import { bytes } from "../../kv/codec.ts";
 import { entries } from "../../kv/pages.ts";
 import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { Combiner } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
@@ -101,12 +101,12 @@ export class TopicDeadLetters<T> {
     const key = this.#group.dead(partition, place);
     const kv = (await store.range(rangeRequest(key))).kvs[0];
     if (kv === undefined) return false;
-    using wait = clusterWait(store);
-    const combiner = new Combiner(store, await this.#sessions.current(wait.call()), this.#group.writers, 1);
+    using ctx = clusterContext(store);
+    const combiner = new Combiner(store, await this.#sessions.current(ctx.callOptions()), this.#group.writers, 1);
     const { success, marks } = then(kv);
     const compare = [isCreatedAt(key, kv.createRevision)];
     const request = { compare, success: [deleteOp(key), ...success], failure: [] };
-    return (await combiner.add({ request, marks }, wait)).succeeded;
+    return (await combiner.add({ request, marks }, ctx)).succeeded;
   }
 
   readonly #read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>

@@ -9,10 +9,10 @@ import { bytesOf } from "../../../shared/wire/byte-string.ts";
 import { type ByteString, type Compare, type RequestOp, type ResponseOp, SortOrder } from "../../../shared/wire/kv.ts";
 import { clusterGeneration } from "../../connection/cluster-change.ts";
 import type { CallOptions, ReadOptions } from "../../connection/store.ts";
-import type { Wait } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { KeyRange } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, getOp, prefixEnd, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
@@ -65,7 +65,7 @@ export interface TopicGroupParts<T> {
   readonly what: string;
   readonly decode: (payload: ByteString) => T;
   /** Sees to it that the topic is as this program takes it to be. */
-  readonly agree: (wait: Wait) => Promise<void>;
+  readonly agree: (ctx: OperationContext) => Promise<void>;
   readonly tend: () => void;
 }
 
@@ -93,7 +93,7 @@ export class TopicGroup<T> {
   /** Joins the group with a consumer, for receiving messages singly or in batches and settling them explicitly. */
   consumer(options?: TopicConsumerOptions): TopicConsumer<T> {
     const { agree: _, ...parts } = this.#parts;
-    return new TopicConsumer({ ...parts, attempts: this.#attempts, ensure: (wait) => this.#ensure(wait) }, options);
+    return new TopicConsumer({ ...parts, attempts: this.#attempts, ensure: (ctx) => this.#ensure(ctx) }, options);
   }
 
   /** Joins the group and runs `handle` for each message: acknowledged if it returns, retried later if it throws. */
@@ -117,8 +117,8 @@ export class TopicGroup<T> {
    */
   async create(options?: CallOptions): Promise<void> {
     options = checkOptions("group.create", options, is.CALL);
-    using wait = clusterWait(this.#parts.sessions.store, options);
-    await this.#ensure(wait);
+    using ctx = clusterContext(this.#parts.sessions.store, options);
+    await this.#ensure(ctx);
   }
 
   /** Returns the number of messages that the group has not processed. */
@@ -152,9 +152,9 @@ export class TopicGroup<T> {
     to = position(to, "group.seek", "to");
     checkedFrom(to, this.#parts.layout);
     const { sessions, group } = this.#parts;
-    using wait = clusterWait(sessions.store, options);
-    await this.#ensure(wait);
-    const success = (await this.#places(to, wait)).flatMap(([partition, place]): readonly RequestOp[] => [
+    using ctx = clusterContext(sessions.store, options);
+    await this.#ensure(ctx);
+    const success = (await this.#places(to, ctx)).flatMap(([partition, place]): readonly RequestOp[] => [
       putOp(group.position(partition), place),
       deleteOp(group.claim(partition)),
       deleteOp(group.begun(partition)),
@@ -163,8 +163,8 @@ export class TopicGroup<T> {
     // Written once more, it says the same: an unknown outcome does no harm, and is told.
     for (let at = 0; at < success.length; at += MOST_OPS) {
       const part = success.slice(at, at + MOST_OPS);
-      await wait.write(this.#parts.what, () =>
-        sessions.store.txn({ compare: [], success: part, failure: [] }, wait.call()),
+      await ctx.raceWrite(this.#parts.what, () =>
+        sessions.store.txn({ compare: [], success: part, failure: [] }, ctx.callOptions()),
       );
     }
   }
@@ -200,14 +200,14 @@ export class TopicGroup<T> {
     };
   }
 
-  async #ensure(wait: Wait): Promise<void> {
+  async #ensure(ctx: OperationContext): Promise<void> {
     if (this.#createdIn === clusterGeneration(this.#parts.sessions.store)) return;
     const { sessions, group, agree } = this.#parts;
-    await agree(wait);
-    const known = await this.#positions(wait.call());
+    await agree(ctx);
+    const known = await this.#positions(ctx.callOptions());
     const lacking = known.flatMap((place, partition) => (place === null ? [partition] : []));
     if (lacking.length > 0) {
-      const places = new Map(await this.#places(this.#from, wait));
+      const places = new Map(await this.#places(this.#from, ctx));
       // Each for itself: whoever is first decides where the group begins.
       const success = lacking.map((partition): RequestOp => {
         const key = group.position(partition);
@@ -215,7 +215,9 @@ export class TopicGroup<T> {
         const put = putOp(key, places.get(partition) ?? BEGINNING);
         return { type: "txn", request: { compare, success: [put], failure: [] } };
       });
-      await wait.write(this.#parts.what, () => sessions.store.txn({ compare: [], success, failure: [] }, wait.call()));
+      await ctx.raceWrite(this.#parts.what, () =>
+        sessions.store.txn({ compare: [], success, failure: [] }, ctx.callOptions()),
+      );
     }
     this.#createdIn = clusterGeneration(sessions.store);
   }
@@ -228,7 +230,10 @@ export class TopicGroup<T> {
   }
 
   /** The last place before what is wanted, of each partition that it says something of. */
-  async #places(from: TopicFrom, wait: Wait): Promise<readonly (readonly [partition: number, place: ByteString])[]> {
+  async #places(
+    from: TopicFrom,
+    ctx: OperationContext,
+  ): Promise<readonly (readonly [partition: number, place: ByteString])[]> {
     const { layout } = this.#parts;
     if (from === "earliest") return this.#each((partition) => [partition, BEGINNING] as const);
     if (from === "latest") {
@@ -238,7 +243,7 @@ export class TopicGroup<T> {
           const { key, rangeEnd } = prefixRange(layout.log(partition));
           return getOp(key, { rangeEnd, ...last });
         }),
-        wait.call(),
+        ctx.callOptions(),
       );
       return this.#each((partition) => {
         const [kv] = rangeAt(responses, partition).kvs;

@@ -23,7 +23,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { bytes, type Codec, decodeWith, encodeWith } from "../../kv/codec.ts";
 import { described, identifier, keyPart, namePrefix, textOfPart } from "../../kv/names.ts";
 import { prefixRange, rangeRequest } from "../../kv/requests.ts";
-import { clusterWait } from "../../session/cluster-wait.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
@@ -124,9 +124,9 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
       return await traceSend(this.#destination, options, (traced) => this.publish(value, traced));
     }
     const payload = encodeWith(this.#codec, value);
-    using wait = clusterWait(this.#sessions.store, options);
-    if (!this.#agreement.isReached) await this.#agreement.reach(wait);
-    const published = await this.#publisher.publish(payload, options, wait);
+    using ctx = clusterContext(this.#sessions.store, options);
+    if (!this.#agreement.isReached) await this.#agreement.reach(ctx);
+    const published = await this.#publisher.publish(payload, options, ctx);
     this.#tend();
     return published;
   }
@@ -142,9 +142,9 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
       return await Promise.all(values.map((value) => this.publish(value, options)));
     }
     const payloads = values.map((value) => encodeWith(this.#codec, value));
-    using wait = clusterWait(this.#sessions.store, options);
-    if (!this.#agreement.isReached) await this.#agreement.reach(wait);
-    const published = await this.#publisher.publishInOrder(payloads, options, wait);
+    using ctx = clusterContext(this.#sessions.store, options);
+    if (!this.#agreement.isReached) await this.#agreement.reach(ctx);
+    const published = await this.#publisher.publishInOrder(payloads, options, ctx);
     this.#tend();
     return published;
   }
@@ -162,7 +162,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
         destination: { ...this.#destination, group: name },
         what: `${described("group", name)} of ${this.#what}`,
         decode: (payload) => decodeWith(this.#codec, payload),
-        agree: (wait) => this.#agreement.reach(wait),
+        agree: (ctx) => this.#agreement.reach(ctx),
         tend: () => this.#tend(),
       },
       options,
@@ -197,9 +197,9 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
   /** Applies retention now, as publishers and consumers do periodically. Returns the number of deleted messages. */
   async trim(options?: CallOptions): Promise<number> {
     options = checkOptions("topic.trim", options, is.CALL);
-    using wait = clusterWait(this.#sessions.store, options);
+    using ctx = clusterContext(this.#sessions.store, options);
     this.#trimming.startedAt = this.#sessions.store.clock.now();
-    return await this.#trimming.trimmer.trim(wait);
+    return await this.#trimming.trimmer.trim(ctx);
   }
 
   /** Retention, now and then; what fails is tried again then. */

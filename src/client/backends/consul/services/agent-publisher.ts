@@ -5,7 +5,7 @@
 import { nodeRandom } from "../../../../shared/node/random.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { CallOptions } from "../../../connection/store.ts";
-import { Wait } from "../../../context/operation-context.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
 import { taken } from "../../../discovery/registry/errors.ts";
 import type { InstanceDescription } from "../../../discovery/registry/instance.ts";
 import type { LocalInstance, Publisher } from "../../../discovery/registry/local-instance.ts";
@@ -44,11 +44,11 @@ export class AgentPublisher implements Publisher {
 
   async start(call?: CallOptions): Promise<void> {
     const { clock, changes, signal, what } = this.local;
-    using wait = new Wait(clock, { ...call, what });
-    wait.check();
+    using ctx = new OperationContext(clock, { ...call, what });
+    ctx.throwIfDone();
     this.stopped = this.#run();
     while (this.storedVersion === 0) {
-      await wait.held(changes.next);
+      await ctx.raceKeepingAlive(changes.next);
       signal.throwIfAborted();
     }
   }

@@ -4,7 +4,7 @@ import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../../shared/node/random.ts";
 import type { CallOptions, WatchCall } from "../../../connection/store.ts";
-import { Wait, type WaitOptions } from "../../../context/operation-context.ts";
+import { type ContextOptions, OperationContext } from "../../../context/operation-context.ts";
 import type { Caller, CallerOptions } from "../../../discovery/registry/caller.ts";
 import {
   callerOf,
@@ -61,13 +61,13 @@ export class ConsulServices implements ServiceDiscovery {
 
   async instances(service: string, filter: InstanceFilter = {}, options?: CallOptions): Promise<readonly Instance[]> {
     filter = checkOptions("services.instances", filter, FILTER);
-    using wait = new Wait(nodeClock, this.#callOptions("services.instances", options));
-    return wanted(await wait.for(this.catalog.instances(service, { signal: wait.signal })), filter);
+    using ctx = new OperationContext(nodeClock, this.#callOptions("services.instances", options));
+    return wanted(await ctx.race(this.catalog.instances(service, { signal: ctx.signal })), filter);
   }
 
   async list(options?: CallOptions): Promise<ReadonlyMap<string, readonly Instance[]>> {
-    using wait = new Wait(nodeClock, this.#callOptions("services.list", options));
-    return await wait.for(this.catalog.all({ signal: wait.signal }));
+    using ctx = new OperationContext(nodeClock, this.#callOptions("services.list", options));
+    return await ctx.race(this.catalog.all({ signal: ctx.signal }));
   }
 
   async *watch(
@@ -102,8 +102,8 @@ export class ConsulServices implements ServiceDiscovery {
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const { local } of this.#publishers) local.finish(closed("the client"));
-    using wait = new Wait(nodeClock, { timeoutMs: CLOSE_TIMEOUT_MS });
-    await Promise.allSettled([...this.#publishers].map(({ stopped }) => wait.held(stopped)));
+    using ctx = new OperationContext(nodeClock, { timeoutMs: CLOSE_TIMEOUT_MS });
+    await Promise.allSettled([...this.#publishers].map(({ stopped }) => ctx.raceKeepingAlive(stopped)));
   }
 
   #publisherOf(local: LocalInstance): AgentPublisher {
@@ -116,7 +116,7 @@ export class ConsulServices implements ServiceDiscovery {
     return publisher;
   }
 
-  #callOptions(name: string, options?: CallOptions): WaitOptions {
+  #callOptions(name: string, options?: CallOptions): ContextOptions {
     this.#assertOpen();
     return { what: `${name} on Consul`, timeoutMs: this.#settings.timeoutMs, ...checkOptions(name, options, is.CALL) };
   }

@@ -1,7 +1,7 @@
 /** Sends WebHDFS requests to the active NameNode, and finds the new one after a failover. */
 import type { QuorateError } from "../../../../errors.ts";
 import { HttpClient, HttpFailure } from "../../../../shared/node/http-client.ts";
-import type { Wait } from "../../../context/operation-context.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { unavailable } from "../../../drivers/errors.ts";
 import { connectionFailed, protocolRemedy } from "../remote.ts";
 import { bodyOf, errorOf, type WebHdfsBody } from "./responses.ts";
@@ -36,7 +36,7 @@ export class NameNodes {
   }
 
   /** The request may be sent more than once. */
-  async call(path: string, query: Query, wait: Wait): Promise<Required<WebHdfsBody>> {
+  async call(path: string, query: Query, ctx: OperationContext): Promise<Required<WebHdfsBody>> {
     const { name, connectTimeoutMs, requestTimeoutMs } = this.#settings;
     const started = performance.now();
     const leftMs = (): number =>
@@ -47,9 +47,9 @@ export class NameNodes {
       const failures: QuorateError[] = [];
       for (const origin of this.#origins) {
         try {
-          return await this.#send(origin, path, query, timeoutMs, wait);
+          return await this.#send(origin, path, query, timeoutMs, ctx);
         } catch (error) {
-          wait.check();
+          ctx.throwIfDone();
           const failure = error instanceof HttpFailure ? connectionFailed(origin, error) : (error as QuorateError);
           if (failure.code !== "UNAVAILABLE") throw failure;
           failures.push(failure);
@@ -61,7 +61,7 @@ export class NameNodes {
         const reasons = failures.map(({ message }) => message).join(". ");
         throw unavailable(`HDFS at ${name} is unavailable. ${reasons}`, failures[0]);
       }
-      await wait.sleep(pauseMs);
+      await ctx.sleep(pauseMs);
     }
   }
 
@@ -70,12 +70,12 @@ export class NameNodes {
     path: string,
     query: Query,
     timeoutMs: number,
-    wait: Wait,
+    ctx: OperationContext,
   ): Promise<Required<WebHdfsBody>> {
     const [method, member] = OPERATIONS[query.op];
     const search = new URLSearchParams({ ...query, "user.name": this.#settings.user }).toString();
     const url = `${origin}/webhdfs/v1${path.split("/").map(encodeURIComponent).join("/")}?${search}`;
-    const response = await this.#http.request({ method, url, timeoutMs, signal: wait.signal });
+    const response = await this.#http.request({ method, url, timeoutMs, signal: ctx.signal });
     this.#hasResponded = true;
     const body = bodyOf(response);
     const succeeded = response.status === 200 && (member === null || member in body);

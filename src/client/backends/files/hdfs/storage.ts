@@ -1,11 +1,11 @@
 /** HDFS through WebHDFS. The object `<folder>/<object>` is the file `<root>/<folder>/<shard>/<object>`. */
 import { createHash, randomUUID } from "node:crypto";
 import type { Readable } from "node:stream";
-import { hasCode, type Wait } from "../../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { borrowingStorages } from "../../../files/buffer-reuse.ts";
 import { checkFolder, checkObjectName, isObjectName } from "../../../files/object-names.ts";
 import type { FileStorage, StorageCall, StorageRead, StorageWrite, StoredObject } from "../../../files/storage.ts";
-import { download, storageError, waitOf } from "../remote.ts";
+import { contextOf, download, storageError } from "../remote.ts";
 import { NameNodes, type Query } from "./name-nodes.ts";
 import type { FileStatus } from "./responses.ts";
 import { type HdfsOptions, type HdfsSettings, hdfsSettings } from "./settings.ts";
@@ -45,26 +45,26 @@ class HdfsStorage implements FileStorage {
   }
 
   async write(name: string, chunks: AsyncIterable<Uint8Array>, options: StorageWrite = {}): Promise<void> {
-    using wait = waitOf(options);
+    using ctx = contextOf(options);
     const destination = this.#pathOf(name);
     const path = options.replace ? temporary(destination) : destination;
-    const transfer = await this.#connect("PUT", path, CREATE, wait);
+    const transfer = await this.#connect("PUT", path, CREATE, ctx);
     try {
       await transfer.upload(chunks);
     } catch (error) {
-      if (isReset(error)) await this.#checkWritable(temporary(destination), wait);
+      if (isReset(error)) await this.#checkWritable(temporary(destination), ctx);
       throw error;
     }
     if (options.replace)
-      await this.#nameNodes.call(path, { op: "RENAME", destination, renameoptions: "OVERWRITE" }, wait);
+      await this.#nameNodes.call(path, { op: "RENAME", destination, renameoptions: "OVERWRITE" }, ctx);
   }
 
   read(name: string, options: StorageRead = {}): AsyncIterable<Uint8Array> {
     const { end } = options;
-    const open = async (offset: number, wait: Wait): Promise<Readable | null> => {
+    const open = async (offset: number, ctx: OperationContext): Promise<Readable | null> => {
       const range = { offset: String(offset), ...(end !== undefined && { length: String(end - offset) }) };
       try {
-        return await (await this.#connect("GET", this.#pathOf(name), { op: "OPEN", ...range }, wait)).download();
+        return await (await this.#connect("GET", this.#pathOf(name), { op: "OPEN", ...range }, ctx)).download();
       } catch (error) {
         if (hasCode(error, "OUT_OF_RANGE")) return null;
         throw error;
@@ -74,11 +74,11 @@ class HdfsStorage implements FileStorage {
   }
 
   async *list(folder: string, options: StorageCall = {}): AsyncGenerator<StoredObject> {
-    using wait = waitOf(options);
+    using ctx = contextOf(options);
     const directory = `${this.#settings.root}/${checkFolder(folder)}`;
-    for await (const { pathSuffix: shard, type } of this.#entries(directory, wait)) {
+    for await (const { pathSuffix: shard, type } of this.#entries(directory, ctx)) {
       if (type !== "DIRECTORY" || !/^[\da-f]{2}$/.test(shard)) continue;
-      for await (const entry of this.#entries(`${directory}/${shard}`, wait)) {
+      for await (const entry of this.#entries(`${directory}/${shard}`, ctx)) {
         const name = `${folder}/${entry.pathSuffix}`;
         if (entry.type !== "FILE" || !isObjectName(name) || shardOf(entry.pathSuffix) !== shard) continue;
         yield { name, size: entry.length, modifiedAt: entry.modificationTime };
@@ -87,8 +87,8 @@ class HdfsStorage implements FileStorage {
   }
 
   async delete(name: string, options: StorageCall = {}): Promise<void> {
-    using wait = waitOf(options);
-    await this.#nameNodes.call(this.#pathOf(name), { op: "DELETE" }, wait);
+    using ctx = contextOf(options);
+    await this.#nameNodes.call(this.#pathOf(name), { op: "DELETE" }, ctx);
   }
 
   #pathOf(name: string): string {
@@ -96,10 +96,10 @@ class HdfsStorage implements FileStorage {
     return `${this.#settings.root}/${folder}/${shardOf(object)}/${object}`;
   }
 
-  async *#entries(path: string, wait: Wait): AsyncGenerator<FileStatus> {
+  async *#entries(path: string, ctx: OperationContext): AsyncGenerator<FileStatus> {
     try {
       for (let query: Query = { op: "LISTSTATUS_BATCH" }; ; ) {
-        const { DirectoryListing: page } = await this.#nameNodes.call(path, query, wait);
+        const { DirectoryListing: page } = await this.#nameNodes.call(path, query, ctx);
         const entries = page.partialListing.FileStatuses.FileStatus;
         yield* entries;
         const last = entries.at(-1);
@@ -119,33 +119,33 @@ class HdfsStorage implements FileStorage {
   }
 
   /** A NameNode keeps redirecting to a dead DataNode for about ten minutes, unless the request excludes it. */
-  async #connect(method: string, path: string, query: Query, wait: Wait): Promise<Transfer> {
+  async #connect(method: string, path: string, query: Query, ctx: OperationContext): Promise<Transfer> {
     const excluded: string[] = [];
-    let url = await this.#locate(path, query, wait);
+    let url = await this.#locate(path, query, ctx);
     for (;;) {
       try {
-        return await Transfer.connect(method, url, this.#settings, wait);
+        return await Transfer.connect(method, url, this.#settings, ctx);
       } catch (error) {
         if (excluded.push(url.hostname) === DATA_NODE_ATTEMPTS) throw error;
-        url = await this.#locate(path, { ...query, excludedatanodes: excluded.join(",") }, wait).catch(() => {
-          wait.check();
+        url = await this.#locate(path, { ...query, excludedatanodes: excluded.join(",") }, ctx).catch(() => {
+          ctx.throwIfDone();
           throw error;
         });
       }
     }
   }
 
-  async #locate(path: string, query: Query, wait: Wait): Promise<URL> {
-    const url = new URL((await this.#nameNodes.call(path, { ...query, noredirect: "true" }, wait)).Location);
+  async #locate(path: string, query: Query, ctx: OperationContext): Promise<URL> {
+    const url = new URL((await this.#nameNodes.call(path, { ...query, noredirect: "true" }, ctx)).Location);
     if (url.protocol === "https:" || !this.name.startsWith("https:")) return url;
     const message = `HDFS at ${this.name} redirects to ${url.origin}, which is not encrypted: enable HTTPS on the DataNodes`;
     throw storageError("FAILED_PRECONDITION", message);
   }
 
   /** A DataNode that rejects a long upload resets the connection, which discards its reason. A short upload gets it. */
-  async #checkWritable(path: string, wait: Wait): Promise<void> {
-    await (await this.#connect("PUT", path, CREATE, wait)).upload([new Uint8Array(1)]);
-    await this.#nameNodes.call(path, { op: "DELETE" }, wait);
+  async #checkWritable(path: string, ctx: OperationContext): Promise<void> {
+    await (await this.#connect("PUT", path, CREATE, ctx)).upload([new Uint8Array(1)]);
+    await this.#nameNodes.call(path, { op: "DELETE" }, ctx);
   }
 }
 

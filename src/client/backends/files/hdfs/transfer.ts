@@ -7,7 +7,7 @@ import { Agent, type ClientRequest, type IncomingMessage, request } from "node:h
 import { Agent as SecureAgent } from "node:https";
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
-import type { Wait } from "../../../context/operation-context.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { connectionFailed, fromServer } from "../remote.ts";
 import { errorOf } from "./responses.ts";
 import type { HdfsSettings } from "./settings.ts";
@@ -15,7 +15,7 @@ import type { HdfsSettings } from "./settings.ts";
 export class Transfer {
   readonly #server: string;
   readonly #settings: HdfsSettings;
-  readonly #wait: Wait;
+  readonly #ctx: OperationContext;
   readonly #request: ClientRequest;
   readonly #response: Promise<IncomingMessage>;
   #isSettled = false;
@@ -23,18 +23,18 @@ export class Transfer {
   #resume: () => void = () => undefined;
 
   /** Resolves when the connection is open. Nothing has been sent by then, so another DataNode can be tried. */
-  static async connect(method: string, url: URL, settings: HdfsSettings, wait: Wait): Promise<Transfer> {
-    const transfer = new Transfer(method, url, settings, wait);
+  static async connect(method: string, url: URL, settings: HdfsSettings, ctx: OperationContext): Promise<Transfer> {
+    const transfer = new Transfer(method, url, settings, ctx);
     const event = url.protocol === "https:" ? "secureConnect" : "connect";
     const connected = once(transfer.#request, "socket").then(([socket]) => once(socket as Socket, event));
     await transfer.#step(Promise.race([connected, transfer.#response]), settings.connectTimeoutMs);
     return transfer;
   }
 
-  private constructor(method: string, url: URL, settings: HdfsSettings, wait: Wait) {
+  private constructor(method: string, url: URL, settings: HdfsSettings, ctx: OperationContext) {
     this.#server = `the DataNode ${url.origin}`;
     this.#settings = settings;
-    this.#wait = wait;
+    this.#ctx = ctx;
     const agent = url.protocol === "https:" ? new SecureAgent(settings.tls) : new Agent();
     this.#request = request(url, { method, agent, headers: { "content-type": "application/octet-stream" } });
     this.#response = new Promise((resolve, reject) => this.#request.once("response", resolve).on("error", reject));
@@ -46,7 +46,7 @@ export class Transfer {
   }
 
   async upload(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
-    const forget = this.#wait.onEnd(() => this.#request.destroy());
+    const forget = this.#ctx.onEnd(() => this.#request.destroy());
     try {
       let sent = Promise.resolve();
       for await (const chunk of chunks) {
@@ -92,10 +92,10 @@ export class Transfer {
 
   async #step<T>(step: Promise<T>, timeoutMs = this.#settings.requestTimeoutMs): Promise<T> {
     try {
-      return await fromServer(step, timeoutMs, this.#wait);
+      return await fromServer(step, timeoutMs, this.#ctx);
     } catch (error) {
       this.#request.destroy();
-      this.#wait.check();
+      this.#ctx.throwIfDone();
       throw connectionFailed(this.#server, error);
     }
   }

@@ -1,7 +1,7 @@
 /** Sends commands to one bucket through the AWS SDK, which signs and retries them. Adds timeouts and error codes. */
 import type { QuorateError } from "../../../../errors.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
-import { hasCode, type Wait } from "../../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { DEFAULT_CONNECT_TIMEOUT_MS } from "../../../drivers/connect.ts";
 import { authFailed, permissionDenied, unavailable } from "../../../drivers/errors.ts";
 import {
@@ -37,17 +37,17 @@ export class Bucket {
   async send<Name extends keyof Commands>(
     command: Name,
     input: Commands[Name][0],
-    wait: Wait,
+    ctx: OperationContext,
     timeoutMs: number = this.requestTimeoutMs,
   ): Promise<Commands[Name][1]> {
-    if (!this.#hasResponded) await this.#probe(wait);
-    return await this.#send(command, input, wait, timeoutMs);
+    if (!this.#hasResponded) await this.#probe(ctx);
+    return await this.#send(command, input, ctx, timeoutMs);
   }
 
   /** Applies the connect timeout, and finds wrong settings before an upload, whose rejection may arrive as a reset. */
-  async #probe(wait: Wait): Promise<void> {
+  async #probe(ctx: OperationContext): Promise<void> {
     try {
-      const page = await this.#send("ListObjectsV2", { MaxKeys: 1 }, wait, this.connectTimeoutMs);
+      const page = await this.#send("ListObjectsV2", { MaxKeys: 1 }, ctx, this.connectTimeoutMs);
       // The SDK takes any 200 response to an upload for a success.
       if ((page as ObjectPage).Name === undefined) {
         throw storageError("FAILED_PRECONDITION", `${this.name} is not an S3 bucket: check the endpoint and its port`);
@@ -59,20 +59,20 @@ export class Bucket {
     this.#hasResponded = true;
   }
 
-  async #send(name: keyof Commands, input: object, wait: Wait, timeoutMs: number): Promise<unknown> {
+  async #send(name: keyof Commands, input: object, ctx: OperationContext, timeoutMs: number): Promise<unknown> {
     this.#sdk ??= await loadPeer<Sdk>("@aws-sdk/client-s3");
     this.#client ??= withUnsignedParts(new this.#sdk.S3Client(this.#config));
-    wait.check();
+    ctx.throwIfDone();
     const Command = this.#sdk[`${name}Command`];
     const request = new AbortController();
     try {
       const response = this.#client.send(new Command({ ...input, Bucket: this.#bucket }), {
         abortSignal: request.signal,
       });
-      return await fromServer(response, timeoutMs, wait);
+      return await fromServer(response, timeoutMs, ctx);
     } catch (error) {
       request.abort();
-      wait.check();
+      ctx.throwIfDone();
       throw translate(`${this.name}: ${name}${"Key" in input ? ` ${String(input.Key)}` : ""}`, error as Error);
     }
   }

@@ -5,11 +5,11 @@
 import { createHash } from "node:crypto";
 import type { Readable } from "node:stream";
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
-import { hasCode, type Wait } from "../../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { borrowingStorages } from "../../../files/buffer-reuse.ts";
 import { checkFolder, checkObjectName, isObjectName } from "../../../files/object-names.ts";
 import type { FileStorage, StorageCall, StorageRead, StorageWrite, StoredObject } from "../../../files/storage.ts";
-import { download, waitOf } from "../remote.ts";
+import { contextOf, download } from "../remote.ts";
 import { Bucket } from "./bucket.ts";
 import { checkS3Options, type S3Options } from "./options.ts";
 import type { MultipartUpload } from "./sdk.ts";
@@ -48,16 +48,16 @@ class S3Storage implements FileStorage {
 
   /** S3 replaces an object atomically, so `replace` needs no temporary object. */
   async write(name: string, chunks: AsyncIterable<Uint8Array>, options: StorageWrite = {}): Promise<void> {
-    using wait = waitOf(options);
-    await upload(this.#bucket, this.#keyOf(name), chunks, options.size, wait);
+    using ctx = contextOf(options);
+    await upload(this.#bucket, this.#keyOf(name), chunks, options.size, ctx);
   }
 
   read(name: string, options: StorageRead = {}): AsyncIterable<Uint8Array> {
     const last = options.end === undefined ? "" : options.end - 1;
-    const open = async (offset: number, wait: Wait): Promise<Readable | null> => {
+    const open = async (offset: number, ctx: OperationContext): Promise<Readable | null> => {
       const Range = offset === 0 && last === "" ? undefined : `bytes=${offset}-${last}`;
       try {
-        return (await this.#bucket.send("GetObject", { Key: this.#keyOf(name), Range }, wait)).Body;
+        return (await this.#bucket.send("GetObject", { Key: this.#keyOf(name), Range }, ctx)).Body;
       } catch (error) {
         if (hasCode(error, "OUT_OF_RANGE")) return null;
         throw error;
@@ -67,28 +67,28 @@ class S3Storage implements FileStorage {
   }
 
   async *list(folder: string, options: StorageCall = {}): AsyncGenerator<StoredObject> {
-    using wait = waitOf(options);
+    using ctx = contextOf(options);
     const Prefix = `${this.#prefix}${checkFolder(folder)}/`;
     let ContinuationToken: string | undefined;
     do {
-      const page = await this.#bucket.send("ListObjectsV2", { Prefix, ContinuationToken }, wait);
+      const page = await this.#bucket.send("ListObjectsV2", { Prefix, ContinuationToken }, ctx);
       for (const { Key, Size, LastModified } of page.Contents ?? []) yield* this.#entry(Key, Size, LastModified);
       ContinuationToken = page.NextContinuationToken;
     } while (ContinuationToken);
-    let uploads = await this.#uploads(Prefix, Prefix, wait);
+    let uploads = await this.#uploads(Prefix, Prefix, ctx);
     // MinIO lists the uploads of one exact key or of the whole bucket, but none for a prefix.
-    if (uploads.length === 0) uploads = await this.#uploads(undefined, Prefix, wait);
+    if (uploads.length === 0) uploads = await this.#uploads(undefined, Prefix, ctx);
     for (const one of uploads) yield* this.#entry(temporaryKey(one), 0, one.Initiated);
   }
 
   async delete(name: string, options: StorageCall = {}): Promise<void> {
-    using wait = waitOf(options);
+    using ctx = contextOf(options);
     const key = this.#keyOf(name);
     const Key = key.replace(UPLOAD_SUFFIX, "");
-    if (Key === key) await this.#bucket.send("DeleteObject", { Key }, wait).catch(ignoreNotFound);
-    for (const one of await this.#uploads(Key, Key, wait)) {
+    if (Key === key) await this.#bucket.send("DeleteObject", { Key }, ctx).catch(ignoreNotFound);
+    for (const one of await this.#uploads(Key, Key, ctx)) {
       if (one.Key !== key && temporaryKey(one) !== key) continue;
-      await this.#bucket.send("AbortMultipartUpload", { Key, UploadId: one.UploadId }, wait).catch(ignoreNotFound);
+      await this.#bucket.send("AbortMultipartUpload", { Key, UploadId: one.UploadId }, ctx).catch(ignoreNotFound);
     }
   }
 
@@ -103,12 +103,12 @@ class S3Storage implements FileStorage {
   }
 
   /** Requests the unfinished uploads under `Prefix`, and returns those whose key starts with `wanted`. */
-  async #uploads(Prefix: string | undefined, wanted: string, wait: Wait): Promise<MultipartUpload[]> {
+  async #uploads(Prefix: string | undefined, wanted: string, ctx: OperationContext): Promise<MultipartUpload[]> {
     const uploads: MultipartUpload[] = [];
     try {
       for (let markers: object | null = {}; markers !== null; ) {
         const input: object = { Prefix, ...markers };
-        const page = await this.#bucket.send("ListMultipartUploads", input, wait);
+        const page = await this.#bucket.send("ListMultipartUploads", input, ctx);
         uploads.push(...(page.Uploads ?? []).filter(({ Key }) => Key.startsWith(wanted)));
         markers = page.IsTruncated ? { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker } : null;
       }

@@ -1,7 +1,7 @@
 /** Uploads a stream of any length through a few reused buffers. The SDK can retry a buffer, but not a stream. */
 import { nodeClock } from "../../../../shared/node/clock.ts";
-import { Wait } from "../../../context/operation-context.ts";
-import { waitOf } from "../remote.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
+import { contextOf } from "../remote.ts";
 import type { Bucket } from "./bucket.ts";
 import type { Part, UploadId } from "./sdk.ts";
 
@@ -24,16 +24,16 @@ export async function upload(
   key: string,
   chunks: AsyncIterable<Uint8Array>,
   size: number | undefined,
-  caller: Wait,
+  callerCtx: OperationContext,
 ): Promise<void> {
   const failed = new AbortController();
-  using wait = new Wait(nodeClock, { signal: failed.signal }, caller);
+  using ctx = new OperationContext(nodeClock, { signal: failed.signal }, callerCtx);
   const head: Uint8Array[] = [];
   let bytes = 0;
   let multipart: MultipartUpload | undefined;
   try {
     for await (const chunk of chunks) {
-      wait.check();
+      ctx.throwIfDone();
       bytes += chunk.length;
       if (Math.max(bytes, size ?? 0) <= PART_BYTES) {
         // The chunk is only borrowed.
@@ -41,12 +41,12 @@ export async function upload(
         continue;
       }
       if (multipart === undefined) {
-        const { UploadId } = await bucket.send("CreateMultipartUpload", { Key: key }, wait);
-        multipart = new MultipartUpload(bucket, { Key: key, UploadId }, size, wait);
+        const { UploadId } = await bucket.send("CreateMultipartUpload", { Key: key }, ctx);
+        multipart = new MultipartUpload(bucket, { Key: key, UploadId }, size, ctx);
       }
       for (const piece of [...head.splice(0), chunk]) await multipart.append(piece);
     }
-    if (multipart === undefined) await bucket.send("PutObject", { Key: key, Body: Buffer.concat(head) }, wait);
+    if (multipart === undefined) await bucket.send("PutObject", { Key: key, Body: Buffer.concat(head) }, ctx);
     else await multipart.complete();
   } catch (error) {
     failed.abort();
@@ -59,18 +59,18 @@ class MultipartUpload {
   readonly #bucket: Bucket;
   readonly #id: UploadId;
   readonly #size: number | undefined;
-  readonly #wait: Wait;
+  readonly #ctx: OperationContext;
   readonly #parts: Part[] = [];
   /** Oldest first. Each resolves with its buffer, which is then free. */
   readonly #inFlight: Promise<Buffer>[] = [];
   #buffer: Buffer | undefined;
   #filled = 0;
 
-  constructor(bucket: Bucket, id: UploadId, size: number | undefined, wait: Wait) {
+  constructor(bucket: Bucket, id: UploadId, size: number | undefined, ctx: OperationContext) {
     this.#bucket = bucket;
     this.#id = id;
     this.#size = size;
-    this.#wait = wait;
+    this.#ctx = ctx;
   }
 
   async append(chunk: Uint8Array): Promise<void> {
@@ -89,14 +89,14 @@ class MultipartUpload {
     await Promise.all(this.#inFlight);
     const input = { ...this.#id, MultipartUpload: { Parts: this.#parts } };
     const timeoutMs = this.#bucket.requestTimeoutMs * COMPLETION_TIMEOUT_FACTOR;
-    await this.#bucket.send("CompleteMultipartUpload", input, this.#wait, timeoutMs);
+    await this.#bucket.send("CompleteMultipartUpload", input, this.#ctx, timeoutMs);
   }
 
   /** Ignores the caller's signal. If it fails, garbage collection aborts the upload later. */
   async abort(): Promise<void> {
-    using wait = waitOf({});
+    using ctx = contextOf({});
     await this.#bucket
-      .send("AbortMultipartUpload", this.#id, wait, this.#bucket.connectTimeoutMs)
+      .send("AbortMultipartUpload", this.#id, ctx, this.#bucket.connectTimeoutMs)
       .catch(() => undefined);
   }
 
@@ -113,7 +113,7 @@ class MultipartUpload {
     const input = { ...this.#id, PartNumber, Body: buffer.subarray(0, this.#filled) };
     // The parts in flight share the bandwidth.
     const timeoutMs = this.#bucket.requestTimeoutMs * Math.ceil(Math.max(buffer.length, BUFFERED_BYTES) / PART_BYTES);
-    const sent = this.#bucket.send("UploadPart", input, this.#wait, timeoutMs).then(({ ETag }) => {
+    const sent = this.#bucket.send("UploadPart", input, this.#ctx, timeoutMs).then(({ ETag }) => {
       this.#parts[PartNumber - 1] = { PartNumber, ETag };
       return buffer;
     });

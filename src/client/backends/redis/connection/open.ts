@@ -1,5 +1,5 @@
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
-import type { Wait } from "../../../context/operation-context.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { connectWithin } from "../../../drivers/connect.ts";
 import type { RedisConnection } from "./connection.ts";
 import { isNotReady } from "./errors.ts";
@@ -15,28 +15,28 @@ const RETRY_MS = 100;
 export async function openConnection(target: RedisTarget, options: RedisOptions = {}): Promise<RedisConnection> {
   const isClient = typeof target === "object" && target !== null && !(target instanceof URL);
   const source = isClient ? clientSource(target, options) : await urlSource(target, options);
-  return connectWithin(source.name, options, async (wait, note) => {
+  return connectWithin(source.name, options, async (ctx, note) => {
     for (;;) {
       try {
-        return await attempt(source, options, wait);
+        return await attempt(source, options, ctx);
       } catch (error) {
         if (!isNotReady(error)) throw error;
         note(error);
-        await wait.sleep(RETRY_MS);
+        await ctx.sleep(RETRY_MS);
       }
     }
   });
 }
 
-async function attempt(source: Source, options: RedisOptions, wait: Wait): Promise<RedisConnection> {
+async function attempt(source: Source, options: RedisOptions, ctx: OperationContext): Promise<RedisConnection> {
   const opened: { close(): void }[] = [];
   const closeAll = (): void => {
     for (const resource of opened) resource.close();
   };
-  wait.onEnd(closeAll);
+  ctx.onEnd(closeAll);
   try {
     const topology = await source.discover((dial) => {
-      wait.check();
+      ctx.throwIfDone();
       const pool = new LinkPool(dial);
       opened.push(pool);
       return pool;

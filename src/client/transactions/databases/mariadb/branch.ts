@@ -43,7 +43,7 @@ export interface MariadbHandle {
 /** What a branch asks of the participant that it is of. */
 export interface MariadbPlace {
   readonly name: string;
-  limit(what: string, call: CallOptions): Limit;
+  beginCall(what: string, call: CallOptions): Limit;
   /** Keeps the session for the outcome. */
   hold(transaction: TransactionName, session: MariadbSession): void;
   /** Whether a session waits for the outcome of a transaction of this name. */
@@ -51,7 +51,7 @@ export interface MariadbPlace {
   /** Kills the session that owns the branch, if there is one. Never rejects. */
   kill(xid: Xid): Promise<void>;
   /** Whether a session that was lost had prepared the branch. */
-  afterLoss(xid: Xid, limit: Limit): Promise<"prepared" | "unknown">;
+  afterLoss(xid: Xid, ctx: Limit): Promise<"prepared" | "unknown">;
 }
 
 const READS = /^[\s(]*(?:select|with|show)\b/i;
@@ -106,25 +106,25 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   async prepare(call: CallOptions): Promise<PreparedVote> {
-    return await this.#end("prepare", call, async (limit) => {
-      if (!(await this.#hasChanged(limit))) {
+    return await this.#end("prepare", call, async (ctx) => {
+      if (!(await this.#hasChanged(ctx))) {
         // XA END fails if the branch lost a deadlock. Nothing commits before the decision, not even a reader.
-        await this.#xa(`XA END ${xidText(this.#xid)}`, limit);
-        await this.#undo(limit);
+        await this.#xa(`XA END ${xidText(this.#xid)}`, ctx);
+        await this.#undo(ctx);
         return "readOnly";
       }
       const { transaction } = this.#xid;
       if (this.#place.holds(transaction)) {
         const error = new Error(`${transaction} is already prepared in this database`);
-        await this.#undo(limit);
-        throw refused(limit.what, error);
+        await this.#undo(ctx);
+        throw refused(ctx.what, error);
       }
-      await limit.race(this.#guard.probe());
-      await this.#xa(`XA END ${xidText(this.#xid)}`, limit);
-      if ((await this.#xa(`XA PREPARE ${xidText(this.#xid)}`, limit)) === "lost") {
+      await ctx.race(this.#guard.probe());
+      await this.#xa(`XA END ${xidText(this.#xid)}`, ctx);
+      if ((await this.#xa(`XA PREPARE ${xidText(this.#xid)}`, ctx)) === "lost") {
         this.#session.destroy();
-        if ((await this.#place.afterLoss(this.#xid, limit)) === "prepared") return "yes";
-        throw unavailable(limit.what, new Error("the connection was lost, and nothing is prepared"));
+        if ((await this.#place.afterLoss(this.#xid, ctx)) === "prepared") return "yes";
+        throw unavailable(ctx.what, new Error("the connection was lost, and nothing is prepared"));
       }
       this.#place.hold(transaction, this.#session);
       return "yes";
@@ -132,7 +132,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   async commitAlone(call: CallOptions): Promise<void> {
-    await this.#end("commit", call, (limit) => this.#commit(limit));
+    await this.#end("commit", call, (ctx) => this.#commit(ctx));
   }
 
   async rollback(call: CallOptions): Promise<void> {
@@ -144,8 +144,8 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     this.#isOver = true;
     if (this.#line.count > 0) return await this.#sever();
     try {
-      const limit = this.#place.limit(this.#what("rollback"), call);
-      await this.#undo(limit).finally(() => limit.release());
+      const ctx = this.#place.beginCall(this.#what("rollback"), call);
+      await this.#undo(ctx).finally(() => ctx.release());
     } catch {
       await this.#sever();
     }
@@ -156,22 +156,22 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     if (this.#isOver) throw branchOver(what);
     const { sql, strings, call } = checkQuery(query, "sql", values, options);
     const statements = this.#parse(what, sql, strings);
-    const limit = this.#place.limit(what, { timeoutMs: this.#statementMs, ...call });
+    const ctx = this.#place.beginCall(what, { timeoutMs: this.#statementMs, ...call });
     try {
       const isSetUp = statements.length > 0 && statements.every((one) => headOf(one).startsWith("set transaction "));
-      if (isSetUp && this.#statements === 0) return await limit.race(this.#restart(what, sql));
-      const needsProbe = await limit.race(this.#guard.admit(what, statements));
+      if (isSetUp && this.#statements === 0) return await ctx.race(this.#restart(what, sql));
+      const needsProbe = await ctx.race(this.#guard.admit(what, statements));
       if (!READS.test(sql)) this.#changesBefore = null;
-      else if (this.#statements === 0) this.#changesBefore = await this.#changes(limit);
+      else if (this.#statements === 0) this.#changesBefore = await this.#changes(ctx);
       this.#statements++;
       try {
-        return await limit.race(this.#session.query(query, values));
+        return await ctx.race(this.#session.query(query, values));
       } finally {
-        if (needsProbe && limit.over === null) await limit.race(this.#guard.probe());
+        if (needsProbe && ctx.reason === null) await ctx.race(this.#guard.probe());
       }
     } catch (error) {
-      if (limit.over !== null || this.#session.isLost) void this.#sever();
-      if (limit.over !== null) throw limit.over;
+      if (ctx.reason !== null || this.#session.isLost) void this.#sever();
+      if (ctx.reason !== null) throw ctx.reason;
       if (error instanceof QuorateError) throw error;
       if (this.#session.isLost) throw unavailable(what, error);
       const number = errorNumber(error) ?? 0;
@@ -180,7 +180,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
       if (number !== ErrorNumber.wrongState) this.#lastRefusal = refusal;
       throw isStatementTimeout(number) ? tooLong(what, error) : refusal;
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
@@ -218,66 +218,66 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   /** The last thing that is done with the session, once its statements are through. */
-  async #end<T>(how: string, call: CallOptions, act: (limit: Limit) => Promise<T>): Promise<T> {
+  async #end<T>(how: string, call: CallOptions, act: (ctx: Limit) => Promise<T>): Promise<T> {
     const what = this.#what(how);
     if (this.#isOver) throw branchOver(what);
-    const limit = this.#place.limit(what, call);
+    const ctx = this.#place.beginCall(what, call);
     this.#isOver = true;
     try {
       return await this.#line.run(() => {
         if (this.#severed !== null) throw branchOver(what);
-        if (limit.over !== null) throw limit.over;
-        return act(limit);
+        if (ctx.reason !== null) throw ctx.reason;
+        return act(ctx);
       });
     } catch (error) {
       // Whatever the session is at, it goes with its connection.
-      if (limit.over !== null || this.#session.isLost) void this.#sever();
+      if (ctx.reason !== null || this.#session.isLost) void this.#sever();
       throw error;
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
-  async #hasChanged(limit: Limit): Promise<boolean> {
+  async #hasChanged(ctx: Limit): Promise<boolean> {
     if (this.#statements === 0) return false;
-    return this.#changesBefore === null || (await this.#changes(limit)) !== this.#changesBefore;
+    return this.#changesBefore === null || (await this.#changes(ctx)) !== this.#changesBefore;
   }
 
-  async #changes(limit: Limit): Promise<string> {
+  async #changes(ctx: Limit): Promise<string> {
     try {
-      return JSON.stringify(await limit.race(this.#session.rows(CHANGES)));
+      return JSON.stringify(await ctx.race(this.#session.rows(CHANGES)));
     } catch (error) {
-      throw limit.over ?? (this.#session.isLost ? unavailable(limit.what, error) : error);
+      throw ctx.reason ?? (this.#session.isLost ? unavailable(ctx.what, error) : error);
     }
   }
 
-  async #commit(limit: Limit): Promise<void> {
-    await this.#xa(`XA END ${xidText(this.#xid)}`, limit);
+  async #commit(ctx: Limit): Promise<void> {
+    await this.#xa(`XA END ${xidText(this.#xid)}`, ctx);
     let ended: "done" | "lost";
     try {
-      ended = await this.#xa(`XA COMMIT ${xidText(this.#xid)} ONE PHASE`, limit);
+      ended = await this.#xa(`XA COMMIT ${xidText(this.#xid)} ONE PHASE`, ctx);
     } catch (error) {
-      throw limit.over === null ? error : outcomeUnknown(limit.what, limit.over);
+      throw ctx.reason === null ? error : outcomeUnknown(ctx.what, ctx.reason);
     }
-    if (ended === "lost") throw outcomeUnknown(limit.what, new Error("the connection was lost"));
+    if (ended === "lost") throw outcomeUnknown(ctx.what, new Error("the connection was lost"));
     this.#session.giveBack();
   }
 
   /** `lost` only of what can't be undone by the loss. @throws QuorateError that it is refused, and all is undone */
-  async #xa(statement: string, limit: Limit): Promise<"done" | "lost"> {
+  async #xa(statement: string, ctx: Limit): Promise<"done" | "lost"> {
     try {
-      await limit.race(this.#session.query(statement));
+      await ctx.race(this.#session.query(statement));
       return "done";
     } catch (error) {
-      if (limit.over !== null) throw limit.over;
-      if (this.#session.isLost && statement.startsWith("XA END")) throw unavailable(limit.what, error);
+      if (ctx.reason !== null) throw ctx.reason;
+      if (this.#session.isLost && statement.startsWith("XA END")) throw unavailable(ctx.what, error);
       if (this.#session.isLost) return "lost";
       const number = errorNumber(error) ?? 0;
-      const isUndone = await this.#undo(limit);
+      const isUndone = await this.#undo(ctx);
       const isRefusal = isConflict(number) || number === ErrorNumber.rolledBack || statement.startsWith("XA END");
       // An error such as ER_ERROR_DURING_COMMIT can come after the statement has taken effect.
       if (!isUndone && !isRefusal) return "lost";
-      throw this.#refusal(limit.what, error);
+      throw this.#refusal(ctx.what, error);
     }
   }
 
@@ -289,17 +289,17 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   /** Rolls back and releases the session. Returns false if that failed, and the connection was closed instead. */
-  async #undo(limit: Limit): Promise<boolean> {
+  async #undo(ctx: Limit): Promise<boolean> {
     const text = xidText(this.#xid);
     try {
       // Fails if the branch has ended, or the server has rolled it back and so forgotten what it could not undo.
-      const wasActive = await limit.race(
+      const wasActive = await ctx.race(
         this.#session.query(`XA END ${text}`).then(
           () => true,
           () => false,
         ),
       );
-      const isComplete = await limit.race(this.#session.rollBack(`XA ROLLBACK ${text}`));
+      const isComplete = await ctx.race(this.#session.rollBack(`XA ROLLBACK ${text}`));
       if (wasActive || !isComplete) this.#guard.observe(isComplete);
       this.#session.giveBack();
       return true;

@@ -12,7 +12,7 @@
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
-import { type Limit, Limits } from "../../../connection/remote/call-deadline.ts";
+import { InFlightCalls, type Limit } from "../../../connection/remote/call-deadline.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { SQL_METHODS } from "../../handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
@@ -144,7 +144,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   readonly #isolation: IsolationLevel | undefined;
   readonly #source: MariadbPool | MariadbOptions;
   readonly #catalog = new Catalog();
-  readonly #limits = new Limits(nodeClock);
+  readonly #inFlight = new InFlightCalls(nodeClock);
   // It must end: only then another session can end the branch.
   readonly #held = new HeldSessions<MariadbSession>(nodeClock, (session) => session.destroy());
   #ownPool: Promise<ClosablePool> | null = null;
@@ -171,11 +171,11 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   ): Promise<Branch<MariadbHandle>> {
     const isolation = isolationOf("begin", options) ?? this.#isolation;
     checkTransactionName(transaction);
-    const limit = this.limit(`${this.name}: begin ${transaction}`, call);
+    const ctx = this.beginCall(`${this.name}: begin ${transaction}`, call);
     try {
-      return await this.#begun(transaction, isolation, limit);
+      return await this.#begun(transaction, isolation, ctx);
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
@@ -189,28 +189,28 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
 
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
     checkTransactionName(transaction);
-    const limit = this.limit(`${this.name}: status of ${transaction}`, call);
-    const xids = await this.#on(limit, (session) => this.#prepared(session)).finally(() => limit.release());
+    const ctx = this.beginCall(`${this.name}: status of ${transaction}`, call);
+    const xids = await this.#on(ctx, (session) => this.#prepared(session)).finally(() => ctx.release());
     return xids.some((xid) => xid.transaction === transaction) ? "prepared" : "unknown";
   }
 
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
-    const limit = this.limit(`${this.name}: list in-doubt transactions`, call);
+    const ctx = this.beginCall(`${this.name}: list in-doubt transactions`, call);
     try {
-      const xids = await this.#on(limit, (session) => this.#prepared(session));
+      const xids = await this.#on(ctx, (session) => this.#prepared(session));
       const own = new Set<TransactionName>();
       for (const { transaction, formatId } of xids) {
-        if (formatId === (await this.#formatId(transaction, limit))) own.add(transaction);
+        if (formatId === (await this.#formatId(transaction, ctx))) own.add(transaction);
       }
       return [...own];
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
-  limit(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): Limit {
-    if (this.#limits.closed) throw participantClosed(what);
-    return this.#limits.begin(what, timeoutMs, signal === undefined ? {} : { signal });
+  beginCall(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): Limit {
+    if (this.#inFlight.closed) throw participantClosed(what);
+    return this.#inFlight.begin(what, timeoutMs, signal === undefined ? {} : { signal });
   }
 
   hold(transaction: TransactionName, session: MariadbSession): void {
@@ -223,17 +223,17 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
 
   async kill(xid: Xid): Promise<void> {
     try {
-      const limit = this.limit(`${this.name}: kill the session of ${xid.transaction}`, { timeoutMs: KILL_MS });
-      await this.#on(limit, (session) => this.#kill(session, xid)).finally(() => limit.release());
+      const ctx = this.beginCall(`${this.name}: kill the session of ${xid.transaction}`, { timeoutMs: KILL_MS });
+      await this.#on(ctx, (session) => this.#kill(session, xid)).finally(() => ctx.release());
     } catch {
       // Then it ends by its own limits: those of a wait for a lock, or for the next statement.
     }
   }
 
-  async afterLoss(xid: Xid, limit: Limit): Promise<"prepared" | "unknown"> {
-    for (; ; await limit.pause(AGAIN_MS)) {
+  async afterLoss(xid: Xid, ctx: Limit): Promise<"prepared" | "unknown"> {
+    for (; ; await ctx.sleep(AGAIN_MS)) {
       try {
-        const { isPrepared, isAlive } = await this.#on(limit, async (session) => {
+        const { isPrepared, isAlive } = await this.#on(ctx, async (session) => {
           const alive = await session.rows(ownerLock(xid).isHeld);
           const prepared = await this.#prepared(session);
           return {
@@ -243,17 +243,17 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
         });
         if (isPrepared) return "prepared";
         if (!isAlive) return "unknown";
-        await limit.race(this.kill(xid));
+        await ctx.race(this.kill(xid));
       } catch (error) {
         // The server may be starting again.
-        if (limit.over !== null) throw error;
+        if (ctx.reason !== null) throw error;
       }
     }
   }
 
   async close(): Promise<void> {
     this.#held.letAllGo();
-    this.#limits.close(null);
+    this.#inFlight.close(null);
     const pool = await this.#ownPool?.catch(() => null);
     this.#ownPool = null;
     const reserved = this.#reservedPool;
@@ -268,20 +268,20 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   async #begun(
     transaction: TransactionName,
     isolation: IsolationLevel | undefined,
-    limit: Limit,
+    ctx: Limit,
   ): Promise<MariadbBranch> {
-    const formatId = await this.#formatId(transaction, limit);
-    const session = await this.#open(limit);
+    const formatId = await this.#formatId(transaction, ctx);
+    const session = await this.#open(ctx);
     try {
-      checkVersion(limit.what, session.variables);
-      await limit.race(session.limitTo(limit.leftMs));
-      const guard = new RollbackGuard(session, this.#catalog, await limit.race(this.#catalog.schema(session, null)));
+      checkVersion(ctx.what, session.variables);
+      await ctx.race(session.limitTo(ctx.remainingMs));
+      const guard = new RollbackGuard(session, this.#catalog, await ctx.race(this.#catalog.schema(session, null)));
       const xid = { transaction, participant: this.name, thread: session.thread, formatId };
-      const branch = new MariadbBranch(this, xid, session, guard, Math.max(1, limit.leftMs));
-      await limit.race(branch.start(isolation === undefined ? [] : [`SET TRANSACTION ISOLATION LEVEL ${isolation}`]));
+      const branch = new MariadbBranch(this, xid, session, guard, Math.max(1, ctx.remainingMs));
+      await ctx.race(branch.start(isolation === undefined ? [] : [`SET TRANSACTION ISOLATION LEVEL ${isolation}`]));
       return branch;
     } catch (error) {
-      const said = understood(limit, session, error);
+      const said = understood(ctx, session, error);
       session.destroy();
       throw said;
     }
@@ -289,16 +289,16 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
 
   async #finish(transaction: TransactionName, how: "COMMIT" | "ROLLBACK", call: CallOptions): Promise<void> {
     checkTransactionName(transaction);
-    const limit = this.limit(`${this.name}: ${how.toLowerCase()} ${transaction}`, call);
+    const ctx = this.beginCall(`${this.name}: ${how.toLowerCase()} ${transaction}`, call);
     try {
       const held = this.#held.take(transaction);
-      if (held !== null && (await this.#endedBy(held, transaction, how, limit))) return;
+      if (held !== null && (await this.#endedBy(held, transaction, how, ctx))) return;
       const since = nodeClock.now();
-      while (!(await this.#endedByName(transaction, how, limit, nodeClock.now() - since > KEPT_MS))) {
-        await limit.pause(AGAIN_MS);
+      while (!(await this.#endedByName(transaction, how, ctx, nodeClock.now() - since > KEPT_MS))) {
+        await ctx.sleep(AGAIN_MS);
       }
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
@@ -307,20 +307,20 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     session: MariadbSession,
     transaction: TransactionName,
     how: "COMMIT" | "ROLLBACK",
-    limit: Limit,
+    ctx: Limit,
   ): Promise<boolean> {
     try {
-      const formatId = await this.#formatId(transaction, limit);
+      const formatId = await this.#formatId(transaction, ctx);
       const xid = { transaction, participant: this.name, thread: session.thread, formatId };
       // The outcome is decided, so the timeouts of the transaction must not interrupt it.
-      await limit.race(session.restoreLimits());
-      const ended = await limit.race(this.#end(session, xid, how, limit));
+      await ctx.race(session.restoreLimits());
+      const ended = await ctx.race(this.#end(session, xid, how, ctx));
       session.giveBack();
       return ended;
     } catch (error) {
       const { isLost } = session;
       session.destroy();
-      if (limit.over !== null) throw limit.over;
+      if (ctx.reason !== null) throw ctx.reason;
       if (isLost) return false;
       throw error;
     }
@@ -330,16 +330,16 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   async #endedByName(
     transaction: TransactionName,
     how: "COMMIT" | "ROLLBACK",
-    limit: Limit,
+    ctx: Limit,
     killing: boolean,
   ): Promise<boolean> {
-    return await this.#on(limit, async (session) => {
+    return await this.#on(ctx, async (session) => {
       const xids = (await this.#prepared(session)).filter((xid) => xid.transaction === transaction);
       let isOver = true;
       for (const xid of xids) {
-        if (await this.#end(session, xid, how, limit)) continue;
+        if (await this.#end(session, xid, how, ctx)) continue;
         isOver = false;
-        limit.lastFailure = unavailable(limit.what, new Error(`server session ${xid.thread} still holds the branch`));
+        ctx.lastFailure = unavailable(ctx.what, new Error(`server session ${xid.thread} still holds the branch`));
         // An owner that is not idle is finishing the branch itself.
         if (killing && (await session.rows(ownerLock(xid).isIdle)).length > 0) await this.#kill(session, xid);
       }
@@ -348,7 +348,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   }
 
   /** False: the server does not know it, or another session keeps it. */
-  async #end(session: MariadbSession, xid: Xid, how: "COMMIT" | "ROLLBACK", limit: Limit): Promise<boolean> {
+  async #end(session: MariadbSession, xid: Xid, how: "COMMIT" | "ROLLBACK", ctx: Limit): Promise<boolean> {
     try {
       await session.query(`XA ${how} ${xidText(xid)}`);
       return true;
@@ -362,7 +362,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
         case null:
           throw error;
         default:
-          throw session.isLost ? error : refused(limit.what, error);
+          throw session.isLost ? error : refused(ctx.what, error);
       }
     }
   }
@@ -385,18 +385,18 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   }
 
   /** Asks a record connection, because the application may have run USE on the others. */
-  async #formatId(transaction: TransactionName, limit: Limit): Promise<number | undefined> {
+  async #formatId(transaction: TransactionName, ctx: Limit): Promise<number | undefined> {
     if (!isThreePhase(transaction)) return undefined;
     if (this.#threePhaseFormat === undefined) {
-      const pool = await this.#recordPool("reserved", limit);
-      const [row] = await this.#on(limit, (session) => session.rows(THREE_PHASE_FORMAT), pool);
+      const pool = await this.#recordPool("reserved", ctx);
+      const [row] = await this.#on(ctx, (session) => session.rows(THREE_PHASE_FORMAT), pool);
       this.#threePhaseFormat = Number(row?.["id"]);
     }
     return this.#threePhaseFormat;
   }
 
-  async #recordPool(which: "shared" | "reserved", limit: Limit): Promise<MariadbPool> {
-    const shared = await limit.race(this.#pool());
+  async #recordPool(which: "shared" | "reserved", ctx: Limit): Promise<MariadbPool> {
+    const shared = await ctx.race(this.#pool());
     if (which === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
     return this.#reservedPool ?? shared;
   }
@@ -407,30 +407,30 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     call: CallOptions,
     use: (session: RecordSession) => Promise<T>,
   ): Promise<T> {
-    const limit = this.limit(`${this.name}: ${what}`, call);
+    const ctx = this.beginCall(`${this.name}: ${what}`, call);
     try {
-      const pool = await this.#recordPool(which, limit);
-      return await this.#on(limit, (session) => use(recordSession(session, pool === this.#reservedPool)), pool);
+      const pool = await this.#recordPool(which, ctx);
+      return await this.#on(ctx, (session) => use(recordSession(session, pool === this.#reservedPool)), pool);
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
-  async #on<T>(limit: Limit, ask: (session: MariadbSession) => Promise<T>, pool?: MariadbPool): Promise<T> {
-    const session = await this.#open(limit, pool);
+  async #on<T>(ctx: Limit, ask: (session: MariadbSession) => Promise<T>, pool?: MariadbPool): Promise<T> {
+    const session = await this.#open(ctx, pool);
     try {
-      const answer = await limit.race(ask(session));
+      const answer = await ctx.race(ask(session));
       session.giveBack();
       return answer;
     } catch (error) {
-      const said = understood(limit, session, error);
+      const said = understood(ctx, session, error);
       session.destroy();
       throw said;
     }
   }
 
-  async #open(limit: Limit, pool?: MariadbPool): Promise<MariadbSession> {
-    return await MariadbSession.open(pool ?? (await limit.race(this.#pool())), limit);
+  async #open(ctx: Limit, pool?: MariadbPool): Promise<MariadbSession> {
+    return await MariadbSession.open(pool ?? (await ctx.race(this.#pool())), ctx);
   }
 
   async #pool(): Promise<MariadbPool> {

@@ -38,28 +38,28 @@ export class MariadbSession {
   }
 
   /** @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, PERMISSION_DENIED, DATABASE_SETTINGS, or why the call is over */
-  static async open(pool: MariadbPool, limit: Limit): Promise<MariadbSession> {
+  static async open(pool: MariadbPool, ctx: Limit): Promise<MariadbSession> {
     const opening = pool.getConnection();
     let session: MariadbSession | null = null;
     try {
-      session = new MariadbSession(await limit.race(opening));
-      await limit.race(session.#look(limit.what));
-      await limit.race(session.#enableAutocommit());
+      session = new MariadbSession(await ctx.race(opening));
+      await ctx.race(session.#look(ctx.what));
+      await ctx.race(session.#enableAutocommit());
       return session;
     } catch (error) {
       session?.destroy();
-      if (session === null && limit.over !== null) {
+      if (session === null && ctx.reason !== null) {
         // It may still come.
         opening.then(
           (connection) => connection.release(),
           () => undefined,
         );
       }
-      if (limit.over !== null) throw limit.over;
+      if (ctx.reason !== null) throw ctx.reason;
       if (error instanceof QuorateError) throw error;
       const number = errorNumber(error);
       const isStranger = number === ErrorNumber.accessDenied || number === ErrorNumber.databaseDenied;
-      throw isStranger ? unauthenticated(limit.what, error) : unavailable(limit.what, error);
+      throw isStranger ? unauthenticated(ctx.what, error) : unavailable(ctx.what, error);
     }
   }
 

@@ -40,14 +40,14 @@ export interface PostgresHandle {
 /** What a branch asks of the participant that it is of. */
 export interface PostgresPlace {
   readonly name: string;
-  limit(what: string, call: CallOptions): Limit;
+  beginCall(what: string, call: CallOptions): Limit;
   commit(transaction: TransactionName, call: CallOptions): Promise<void>;
   /** Keeps the session for the outcome. */
   hold(transaction: TransactionName, session: PostgresSession): void;
   /** Terminates the process if it still runs the branch. Never rejects. */
   terminate(backend: BackendProcess): Promise<void>;
   /** Waits until the process no longer runs the branch, and says whether it has prepared it. */
-  afterLoss(backend: BackendProcess, transaction: TransactionName, limit: Limit): Promise<"prepared" | "unknown">;
+  afterLoss(backend: BackendProcess, transaction: TransactionName, ctx: Limit): Promise<"prepared" | "unknown">;
 }
 
 export class PostgresBranch implements Branch<PostgresHandle> {
@@ -95,10 +95,10 @@ export class PostgresBranch implements Branch<PostgresHandle> {
    * abort. PREPARE refuses a branch that has such effects, so a reader is prepared too.
    */
   async prepare(call: CallOptions): Promise<PreparedVote> {
-    const prepared = await this.#end("prepare", call, async (limit) => {
-      const activity = this.#hasWritten ? "write" : await this.#activity(limit);
+    const prepared = await this.#end("prepare", call, async (ctx) => {
+      const activity = this.#hasWritten ? "write" : await this.#activity(ctx);
       if (this.#statements === 0 || (activity === "unpreparable read" && !this.#hasNotified)) {
-        if ((await this.#lastStatement("ROLLBACK", limit)) === "lost") throw unavailable(limit.what, connectionLost());
+        if ((await this.#lastStatement("ROLLBACK", ctx)) === "lost") throw unavailable(ctx.what, connectionLost());
         this.#session.giveBack();
         return null;
       }
@@ -106,10 +106,10 @@ export class PostgresBranch implements Branch<PostgresHandle> {
       // A pooler would take the server connection back now. Clients that wait for the branch's locks could then fill its
       // pool, and the commit would never run.
       const pins = this.#backend.needsPin;
-      if ((await this.#lastStatement(pins ? [statement, ...PIN].join("; ") : statement, limit)) === "lost") {
-        const became = await this.#place.afterLoss(this.#backend, this.#transaction, limit);
+      if ((await this.#lastStatement(pins ? [statement, ...PIN].join("; ") : statement, ctx)) === "lost") {
+        const became = await this.#place.afterLoss(this.#backend, this.#transaction, ctx);
         if (became === "prepared") return activity;
-        throw unavailable(limit.what, new Error("the connection was lost, and nothing is prepared"));
+        throw unavailable(ctx.what, new Error("the connection was lost, and nothing is prepared"));
       }
       if (pins) this.#session.markPinned();
       this.#place.hold(this.#transaction, this.#session);
@@ -121,15 +121,15 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   }
 
   async commitAlone(call: CallOptions): Promise<void> {
-    await this.#end("commit", call, async (limit) => {
-      if (this.#backend.hasForeignTables && (await this.#activity(limit)) === "foreign write") {
+    await this.#end("commit", call, async (ctx) => {
+      if (this.#backend.hasForeignTables && (await this.#activity(ctx)) === "foreign write") {
         // Foreign servers commit one by one, before the local transaction does.
         this.irreversibleChanges ??= "writes to foreign tables may have been committed before COMMIT failed";
       }
-      const ended = await this.#lastStatement("COMMIT", limit).catch((error: unknown) => {
-        throw limit.over === null ? error : outcomeUnknown(limit.what, limit.over);
+      const ended = await this.#lastStatement("COMMIT", ctx).catch((error: unknown) => {
+        throw ctx.reason === null ? error : outcomeUnknown(ctx.what, ctx.reason);
       });
-      if (ended === "lost") throw outcomeUnknown(limit.what, connectionLost());
+      if (ended === "lost") throw outcomeUnknown(ctx.what, connectionLost());
       this.#session.giveBack();
     });
   }
@@ -143,9 +143,9 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     this.#isOver = true;
     if (this.#line.count > 0) return await this.#sever();
     try {
-      const limit = this.#place.limit(this.#what("rollback"), call);
+      const ctx = this.#place.beginCall(this.#what("rollback"), call);
       this.#isEnding = true;
-      await limit.race(this.#session.query("ROLLBACK")).finally(() => limit.release());
+      await ctx.race(this.#session.query("ROLLBACK")).finally(() => ctx.release());
       this.#session.giveBack();
     } catch {
       await this.#sever();
@@ -156,9 +156,9 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     const what = this.#what("a statement");
     if (this.#isOver) throw branchOver(what);
     const { sql, call } = checkQuery(text, "text", values, options);
-    const limit = this.#place.limit(what, { timeoutMs: this.#statementMs, ...call });
+    const ctx = this.#place.beginCall(what, { timeoutMs: this.#statementMs, ...call });
     try {
-      if (await this.#isControl(sql, limit)) {
+      if (await this.#isControl(sql, ctx)) {
         throw invalidArgument(
           `${what}: ${describe(sql)} would begin or end a transaction: remove BEGIN, COMMIT and ROLLBACK from it`,
         );
@@ -167,59 +167,59 @@ export class PostgresBranch implements Branch<PostgresHandle> {
       this.#hasNotified ||= mentions(sql, "notify", "pg_notify", "listen", "unlisten");
       if (mentions(sql, "dblink_exec"))
         this.irreversibleChanges = "dblink_exec may have committed on its own connection";
-      const result = await limit.race(this.#session.query(text, values));
+      const result = await ctx.race(this.#session.query(text, values));
       if (result.command) this.#firstRefusal = null;
       // What reads may call functions that write, so only this much is certain.
       if (/^(?:INSERT|UPDATE|DELETE|MERGE)$/.test(result.command) && (result.rowCount ?? 0) > 0)
         this.#hasWritten = true;
       return result;
     } catch (error) {
-      if (limit.over !== null || this.#session.isLost) void this.#sever();
-      if (limit.over !== null) throw limit.over;
+      if (ctx.reason !== null || this.#session.isLost) void this.#sever();
+      if (ctx.reason !== null) throw ctx.reason;
       if (this.#session.isLost) throw unavailable(what, error);
       if (sqlState(error) !== null) this.#firstRefusal ??= error;
       throw understood(what, error);
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
   /** The last thing that is done with the session, once its statements are through. */
-  async #end<T>(how: string, call: CallOptions, act: (limit: Limit) => Promise<T>): Promise<T> {
+  async #end<T>(how: string, call: CallOptions, act: (ctx: Limit) => Promise<T>): Promise<T> {
     const what = this.#what(how);
     if (this.#isOver) throw branchOver(what);
-    const limit = this.#place.limit(what, call);
+    const ctx = this.#place.beginCall(what, call);
     this.#isOver = true;
     try {
       return await this.#line.run(() => {
         if (this.#severed !== null) throw branchOver(what);
-        if (limit.over !== null) throw limit.over;
-        return act(limit);
+        if (ctx.reason !== null) throw ctx.reason;
+        return act(ctx);
       });
     } catch (error) {
       // Whatever the session is at, it goes with its connection, or with the process behind it.
-      if (limit.over !== null || this.#session.isLost) void this.#sever();
+      if (ctx.reason !== null || this.#session.isLost) void this.#sever();
       throw error;
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
   /** Asks the server how it reads backslashes only if the result depends on that. */
-  async #isControl(sql: string, limit: Limit): Promise<boolean> {
+  async #isControl(sql: string, ctx: Limit): Promise<boolean> {
     const ifStandard = isControl(sql);
     if (!sql.includes("\\") || isControl(sql, true) === ifStandard) return ifStandard;
-    const { rows } = await limit.race(this.#session.query("SHOW standard_conforming_strings"));
+    const { rows } = await ctx.race(this.#session.query("SHOW standard_conforming_strings"));
     return isControl(sql, String(rows[0]?.["standard_conforming_strings"]) === "off");
   }
 
-  async #activity(limit: Limit): Promise<Activity> {
+  async #activity(ctx: Limit): Promise<Activity> {
     if (this.#statements === 0) return "read";
     try {
-      return String((await limit.race(this.#session.query(ACTIVITY))).rows[0]?.["activity"]) as Activity;
+      return String((await ctx.race(this.#session.query(ACTIVITY))).rows[0]?.["activity"]) as Activity;
     } catch (error) {
-      if (limit.over !== null) throw limit.over;
-      if (this.#session.isLost) throw unavailable(limit.what, error);
+      if (ctx.reason !== null) throw ctx.reason;
+      if (this.#session.isLost) throw unavailable(ctx.what, error);
       // The transaction has failed, so its last statement will be refused.
       this.#firstRefusal ??= error;
       return "write";
@@ -227,23 +227,23 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   }
 
   /** @throws QuorateError that it is refused, and the session is clean and given back; or why the call is over */
-  async #lastStatement(text: string, limit: Limit): Promise<"done" | "lost"> {
+  async #lastStatement(text: string, ctx: Limit): Promise<"done" | "lost"> {
     const session = this.#session;
     this.#isEnding = true;
     try {
       // In a failed transaction the SET is refused. A bare PREPARE or COMMIT would roll back without an error.
-      await limit.race(session.query(withLockTimeout(text, Math.min(limit.leftMs, this.#backend.lockTimeoutMs))));
+      await ctx.race(session.query(withLockTimeout(text, Math.min(ctx.remainingMs, this.#backend.lockTimeoutMs))));
       return "done";
     } catch (error) {
-      if (limit.over !== null) throw limit.over;
+      if (ctx.reason !== null) throw ctx.reason;
       const state = sqlState(error) ?? "";
       if (session.isLost || leavesOutcomeOpen(state)) {
         session.destroy();
         return "lost";
       }
-      await limit.race(session.query("ROLLBACK")).catch(() => session.destroy());
+      await ctx.race(session.query("ROLLBACK")).catch(() => session.destroy());
       session.giveBack();
-      throw this.#refusal(limit.what, state === SqlState.inFailedTransaction ? (this.#firstRefusal ?? error) : error);
+      throw this.#refusal(ctx.what, state === SqlState.inFailedTransaction ? (this.#firstRefusal ?? error) : error);
     }
   }
 

@@ -48,12 +48,12 @@ export class PinnedRecords {
   }
 
   /** Takes the held session for the outcome, after the record calls that are using it. Null: there is none. */
-  async take(transaction: TransactionName, limit: Limit): Promise<PostgresSession | null> {
+  async take(transaction: TransactionName, ctx: Limit): Promise<PostgresSession | null> {
     const uses = this.#entries.get(transaction)?.uses;
     if (uses === undefined) return this.#held.take(transaction);
     const taking = uses.run(async () => this.#held.take(transaction));
     try {
-      return await limit.race(taking);
+      return await ctx.race(taking);
     } catch (error) {
       void taking.then((session) => session?.destroy());
       throw error;
@@ -63,31 +63,31 @@ export class PinnedRecords {
   /** Null: the branch has no session, and `use` was not called. */
   async run<T>(
     transaction: TransactionName,
-    limit: Limit,
+    ctx: Limit,
     use: (session: RecordSession) => Promise<T>,
   ): Promise<{ readonly value: T } | null> {
     const entry = this.#entries.get(transaction);
     if (entry === undefined) return null;
-    await limit.race(entry.settled.promise);
-    return await limit.race(entry.uses.run(() => this.#borrow(transaction, limit, use)));
+    await ctx.race(entry.settled.promise);
+    return await ctx.race(entry.uses.run(() => this.#borrow(transaction, ctx, use)));
   }
 
   async #borrow<T>(
     transaction: TransactionName,
-    limit: Limit,
+    ctx: Limit,
     use: (session: RecordSession) => Promise<T>,
   ): Promise<{ readonly value: T } | null> {
-    if (limit.over !== null) throw limit.over;
+    if (ctx.reason !== null) throw ctx.reason;
     const session = this.#held.take(transaction);
     if (session === null) return null;
     const results = (text: string): Promise<readonly PostgresResult[]> => session.resultsKeepingPin(text);
     const query = async (text: string): Promise<PostgresResult> => (await results(text)).at(-1) as PostgresResult;
     try {
-      const value = await limit.race(use(recordSession({ results, query })));
+      const value = await ctx.race(use(recordSession({ results, query })));
       this.#held.hold(transaction, session);
       return { value };
     } catch (error) {
-      const failure = understood(limit, session, error);
+      const failure = understood(ctx, session, error);
       session.destroy();
       throw failure;
     }

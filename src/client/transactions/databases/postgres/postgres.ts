@@ -9,7 +9,7 @@
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
-import { type Limit, Limits } from "../../../connection/remote/call-deadline.ts";
+import { InFlightCalls, type Limit } from "../../../connection/remote/call-deadline.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { SQL_METHODS } from "../../handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
@@ -146,7 +146,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
   readonly records: TransactionRecords;
   readonly #isolation: IsolationLevel | undefined;
   readonly #source: PostgresPool | PostgresOptions;
-  readonly #limits = new Limits(nodeClock);
+  readonly #inFlight = new InFlightCalls(nodeClock);
   readonly #held = new HeldSessions<PostgresSession>(nodeClock, (session) => session.giveBack());
   readonly #pinned = new PinnedRecords(this.#held);
   #ownPool: Promise<OwnPool> | null = null;
@@ -176,14 +176,14 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
   ): Promise<Branch<PostgresHandle>> {
     const isolation = isolationOf("begin", options) ?? this.#isolation;
     checkTransactionName(transaction);
-    const limit = this.limit(`${this.name}: begin ${transaction}`, call);
+    const ctx = this.beginCall(`${this.name}: begin ${transaction}`, call);
     try {
-      const { session, backend } = await this.#begun(isolation, limit);
+      const { session, backend } = await this.#begun(isolation, ctx);
       this.#isBehindPooler = backend.needsPin;
       if (backend.needsPin && isThreePhase(transaction)) this.#pinned.add(transaction, session);
-      return new PostgresBranch(this, transaction, session, backend, Math.max(1, limit.leftMs));
+      return new PostgresBranch(this, transaction, session, backend, Math.max(1, ctx.remainingMs));
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
@@ -210,9 +210,9 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     });
   }
 
-  limit(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): Limit {
-    if (this.#limits.closed) throw participantClosed(what);
-    return this.#limits.begin(what, timeoutMs, signal === undefined ? {} : { signal });
+  beginCall(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): Limit {
+    if (this.#inFlight.closed) throw participantClosed(what);
+    return this.#inFlight.begin(what, timeoutMs, signal === undefined ? {} : { signal });
   }
 
   hold(transaction: TransactionName, session: PostgresSession): void {
@@ -230,14 +230,10 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     }
   }
 
-  async afterLoss(
-    backend: BackendProcess,
-    transaction: TransactionName,
-    limit: Limit,
-  ): Promise<"prepared" | "unknown"> {
+  async afterLoss(backend: BackendProcess, transaction: TransactionName, ctx: Limit): Promise<"prepared" | "unknown"> {
     for (;;) {
       try {
-        const became = await this.#on(limit, async (session) => {
+        const became = await this.#on(ctx, async (session) => {
           const isAlive = (await session.query(IS_RUNNING, identityOf(backend))).rows.length > 0;
           const gid = say.globalId(transaction, this.name);
           if ((await session.query(say.IS_PREPARED, [gid])).rows.length > 0) return "prepared";
@@ -245,18 +241,18 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
         });
         if (became !== null) return became;
         // A pooler's process may prepare at any moment, and then serve another client.
-        if (backend.isDedicated) await limit.race(this.terminate(backend));
+        if (backend.isDedicated) await ctx.race(this.terminate(backend));
       } catch (error) {
         // The server may be starting again.
-        if (limit.over !== null) throw error;
+        if (ctx.reason !== null) throw error;
       }
-      await limit.pause(AGAIN_MS);
+      await ctx.sleep(AGAIN_MS);
     }
   }
 
   async close(): Promise<void> {
     this.#held.letAllGo();
-    this.#limits.close(null);
+    this.#inFlight.close(null);
     const pool = await this.#ownPool?.catch(() => null);
     this.#ownPool = null;
     const reserved = this.#reservedPool;
@@ -270,19 +266,19 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
 
   async #begun(
     isolation: IsolationLevel | undefined,
-    limit: Limit,
+    ctx: Limit,
   ): Promise<{ session: PostgresSession; backend: BackendProcess }> {
-    const session = await this.#open(limit);
+    const session = await this.#open(ctx);
     try {
-      const results = await limit.race(session.results(say.beginStatement(limit.leftMs, isolation)));
+      const results = await ctx.race(session.results(say.beginStatement(ctx.remainingMs, isolation)));
       const { pid, startedAt, slots, version, versionNumber, lockSeconds, hasForeignTables } =
         results.flatMap(({ rows }) => rows)[0] ?? {};
       if (Number(versionNumber) < LEAST_VERSION * 10_000) {
-        throw settings(limit.what, `PostgreSQL ${String(version)} is too old: upgrade to ${LEAST_VERSION} or later`);
+        throw settings(ctx.what, `PostgreSQL ${String(version)} is too old: upgrade to ${LEAST_VERSION} or later`);
       }
       if (Number(slots) === 0) {
         throw settings(
-          limit.what,
+          ctx.what,
           "max_prepared_transactions is 0, which disables two-phase commit: set it in postgresql.conf to at least the number of concurrent transactions (for example, max_connections), and restart PostgreSQL",
         );
       }
@@ -299,7 +295,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
         },
       };
     } catch (error) {
-      const said = poolerRefusal(limit.what, error) ?? understood(limit, session, error);
+      const said = poolerRefusal(ctx.what, error) ?? understood(ctx, session, error);
       session.destroy();
       throw said;
     }
@@ -307,28 +303,28 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
 
   async #finish(transaction: TransactionName, how: "COMMIT" | "ROLLBACK", call: CallOptions): Promise<void> {
     checkTransactionName(transaction);
-    const limit = this.limit(`${this.name}: ${how.toLowerCase()} ${transaction}`, call);
+    const ctx = this.beginCall(`${this.name}: ${how.toLowerCase()} ${transaction}`, call);
     const statement = `${how} PREPARED '${say.globalId(transaction, this.name)}'`;
     try {
-      const held = await this.#pinned.take(transaction, limit);
-      if (held !== null && (await this.#carriedOut(held, statement, limit))) return;
-      while (!(await this.#carriedOut(await this.#open(limit), statement, limit))) await limit.pause(AGAIN_MS);
+      const held = await this.#pinned.take(transaction, ctx);
+      if (held !== null && (await this.#carriedOut(held, statement, ctx))) return;
+      while (!(await this.#carriedOut(await this.#open(ctx), statement, ctx))) await ctx.sleep(AGAIN_MS);
     } finally {
-      this.#release(limit);
+      this.#release(ctx);
     }
   }
 
   /** False: not now, it may be the next time. */
-  async #carriedOut(session: PostgresSession, statement: string, limit: Limit): Promise<boolean> {
+  async #carriedOut(session: PostgresSession, statement: string, ctx: Limit): Promise<boolean> {
     try {
-      await limit.race(session.query(statement));
+      await ctx.race(session.query(statement));
       session.giveBack();
       return true;
     } catch (error) {
       // A pooler that reorders the batch of a pinned session leaves its transaction open.
-      if (limit.over !== null || sqlState(error) === SqlState.activeTransaction) session.destroy();
+      if (ctx.reason !== null || sqlState(error) === SqlState.activeTransaction) session.destroy();
       else session.giveBack();
-      if (limit.over !== null) throw limit.over;
+      if (ctx.reason !== null) throw ctx.reason;
       if (session.isLost) return false;
       switch (sqlState(error)) {
         case SqlState.undefinedObject:
@@ -338,22 +334,22 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
           return false;
         case SqlState.insufficientPrivilege:
           throw permissionDenied(
-            limit.what,
+            ctx.what,
             "only the user who prepared the transaction, or a superuser, can finish it",
             error,
           );
         default:
-          throw refused(limit.what, error);
+          throw refused(ctx.what, error);
       }
     }
   }
 
   async #ask<T>(what: string, call: CallOptions, ask: (session: PostgresSession) => Promise<T>): Promise<T> {
-    const limit = this.limit(`${this.name}: ${what}`, call);
+    const ctx = this.beginCall(`${this.name}: ${what}`, call);
     try {
-      return await this.#on(limit, ask);
+      return await this.#on(ctx, ask);
     } finally {
-      limit.release();
+      ctx.release();
     }
   }
 
@@ -364,40 +360,40 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     use: (session: RecordSession) => Promise<T>,
     transaction?: TransactionName,
   ): Promise<T> {
-    const limit = this.limit(`${this.name}: ${what}`, call);
+    const ctx = this.beginCall(`${this.name}: ${what}`, call);
     try {
-      const own = transaction === undefined ? null : await this.#pinned.run(transaction, limit, use);
+      const own = transaction === undefined ? null : await this.#pinned.run(transaction, ctx, use);
       if (own !== null) return own.value;
-      const shared = await limit.race(this.#pool());
+      const shared = await ctx.race(this.#pool());
       if (which === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
       const pool = this.#reservedPool ?? shared;
-      return await this.#on(limit, (session) => use(recordSession(session)), pool);
+      return await this.#on(ctx, (session) => use(recordSession(session)), pool);
     } finally {
-      this.#release(limit);
+      this.#release(ctx);
     }
   }
 
   /** Ends a call that prepared transactions wait for. */
-  #release(limit: Limit): void {
-    if (this.#isBehindPooler && limit.over?.code === "TIMEOUT") warnOfFullPool(this.name);
-    limit.release();
+  #release(ctx: Limit): void {
+    if (this.#isBehindPooler && ctx.reason?.code === "TIMEOUT") warnOfFullPool(this.name);
+    ctx.release();
   }
 
-  async #on<T>(limit: Limit, ask: (session: PostgresSession) => Promise<T>, pool?: PostgresPool): Promise<T> {
-    const session = await this.#open(limit, pool);
+  async #on<T>(ctx: Limit, ask: (session: PostgresSession) => Promise<T>, pool?: PostgresPool): Promise<T> {
+    const session = await this.#open(ctx, pool);
     try {
-      const answer = await limit.race(ask(session));
+      const answer = await ctx.race(ask(session));
       session.giveBack();
       return answer;
     } catch (error) {
-      const said = understood(limit, session, error);
+      const said = understood(ctx, session, error);
       session.destroy();
       throw said;
     }
   }
 
-  async #open(limit: Limit, pool?: PostgresPool): Promise<PostgresSession> {
-    return await PostgresSession.open(pool ?? (await limit.race(this.#pool())), limit);
+  async #open(ctx: Limit, pool?: PostgresPool): Promise<PostgresSession> {
+    return await PostgresSession.open(pool ?? (await ctx.race(this.#pool())), ctx);
   }
 
   async #pool(): Promise<PostgresPool> {

@@ -23,21 +23,21 @@ export class PostgresSession {
   }
 
   /** @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, DATABASE_SETTINGS, or why the call is over */
-  static async open(pool: PostgresPool, limit: Limit): Promise<PostgresSession> {
+  static async open(pool: PostgresPool, ctx: Limit): Promise<PostgresSession> {
     const opening = pool.connect();
     try {
-      return new PostgresSession(await limit.race(opening));
+      return new PostgresSession(await ctx.race(opening));
     } catch (error) {
-      if (limit.over !== null) {
+      if (ctx.reason !== null) {
         // It may still come.
         opening.then(
           (client) => client.release(),
           () => undefined,
         );
-        throw limit.over;
+        throw ctx.reason;
       }
-      if (isStranger(sqlState(error) ?? "")) throw unauthenticated(limit.what, error);
-      throw poolerRefusal(limit.what, error) ?? unavailable(limit.what, error);
+      if (isStranger(sqlState(error) ?? "")) throw unauthenticated(ctx.what, error);
+      throw poolerRefusal(ctx.what, error) ?? unavailable(ctx.what, error);
     }
   }
 

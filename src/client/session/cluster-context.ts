@@ -5,7 +5,7 @@
 
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import type { Store } from "../connection/store.ts";
-import { Wait, type WaitOptions } from "../context/operation-context.ts";
+import { type ContextOptions, OperationContext } from "../context/operation-context.ts";
 
 /** Longer than a leader election. */
 const WARN_AFTER_MS = 5_000;
@@ -17,18 +17,18 @@ export function setDefaultTimeout(store: Store, timeoutMs: number | undefined): 
   policies.set(store, timeoutMs ?? policies.get(store) ?? new StallMonitor(store));
 }
 
-/** Returns the `Wait` of a call that does not wait for other clients. */
-export function clusterWait(store: Store, options: WaitOptions = {}): Wait {
+/** Returns the `OperationContext` of a call that does not wait for other clients. */
+export function clusterContext(store: Store, options: ContextOptions = {}): OperationContext {
   const policy = options.timeoutMs === undefined && options.signal === undefined ? policies.get(store) : undefined;
-  if (policy === undefined || policy === Number.POSITIVE_INFINITY) return new Wait(store.clock, options);
-  if (typeof policy === "number") return new Wait(store.clock, { ...options, timeoutMs: policy });
+  if (policy === undefined || policy === Number.POSITIVE_INFINITY) return new OperationContext(store.clock, options);
+  if (typeof policy === "number") return new OperationContext(store.clock, { ...options, timeoutMs: policy });
   return new MonitoredWait(store, options, policy);
 }
 
-class MonitoredWait extends Wait {
+class MonitoredWait extends OperationContext {
   #monitor: StallMonitor | null;
 
-  constructor(store: Store, options: WaitOptions, monitor: StallMonitor) {
+  constructor(store: Store, options: ContextOptions, monitor: StallMonitor) {
     super(store.clock, options);
     this.#monitor = monitor;
     monitor.begin();
