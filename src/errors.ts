@@ -54,6 +54,14 @@ export class QuorateError extends Error {
   }
 }
 
+/**
+ * Use this instead of `instanceof Error`, which is false for errors of another realm. Jest runs code in a `vm` context,
+ * where that includes the errors of Node's own modules, such as ENOENT.
+ */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || /^\[object (Error|DOMException)\]$/.test(Object.prototype.toString.call(value));
+}
+
 /** An internal assertion failure. The member that raises it must stop, because its state can no longer be trusted. */
 export class InvariantViolation extends Error {
   override readonly name = "InvariantViolation";

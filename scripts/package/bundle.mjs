@@ -50,7 +50,7 @@ export async function bundle(dist) {
     minify,
   });
   const app = await buildApp();
-  const plugins = [inlineWorker(worker[0].code), inlineDashboard(app.assets), errorsOfAnyRealm];
+  const plugins = [inlineWorker(worker[0].code), inlineDashboard(app.assets)];
   const esm = await compile([...libraryEntries, ...CLI_ENTRIES], [...plugins, cliFileUrls], chunked("esm", dist));
   await compile(libraryEntries, plugins, chunked("cjs", join(dist, "cjs")));
   const modules = [...worker, ...esm].flatMap((chunk) => chunk.moduleIds).filter((id) => !id.startsWith("\0"));
@@ -138,18 +138,6 @@ function inlineDashboard(assets) {
     },
   };
 }
-
-/** jest runs code in a `vm` context, where errors from Node's own modules (ENOENT, say) fail `instanceof Error`. */
-const errorsOfAnyRealm = {
-  name: "errors-of-any-realm",
-  transform: {
-    filter: { id: { include: /\.ts$/, exclude: /(worker-script|dashboard\/assets)\.ts$/ }, code: /instanceof Error\b/ },
-    handler(code) {
-      const helper = JSON.stringify(join(import.meta.dirname, "any-error.mjs"));
-      return `import { AnyError } from ${helper};\n${code.replace(/instanceof Error\b/g, "instanceof AnyError")}`;
-    },
-  },
-};
 
 /** The CLI finds bin/quorate and the simulator's worker relative to its modules: give each its unbundled URL. */
 const cliFileUrls = {

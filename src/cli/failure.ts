@@ -8,7 +8,7 @@
  * ones: the numbers are those of sysexits.h and of shells.
  */
 import { constants } from "node:os";
-import { GrpcStatus, QuorateError } from "../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../errors.ts";
 import { escapeControls } from "../shared/node/control-characters.ts";
 
 export const ExitCode = {
@@ -101,7 +101,7 @@ interface SystemErrorFields {
 export function oneLine(error: unknown): string {
   if (error instanceof AggregateError && error.message === "" && error.errors.length > 0)
     return oneLine(error.errors[0]);
-  if (!(error instanceof Error)) return flatten(String(error));
+  if (!isError(error)) return flatten(String(error));
   if (error instanceof QuorateError) return flatten(error.message);
   const { code, path, address, port } = error as SystemErrorFields;
   const reason = typeof code === "string" ? systemReasons[code] : undefined;

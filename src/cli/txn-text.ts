@@ -13,6 +13,7 @@
  * parts may be missing.
  */
 import { Command, CommanderError } from "commander";
+import { isError } from "../errors.ts";
 import type { ByteString, Compare, RequestOp, TxnRequest } from "../shared/wire/kv.ts";
 import { CompareResult, CompareTarget } from "../shared/wire/kv.ts";
 import { usageError } from "./failure.ts";
@@ -87,7 +88,7 @@ function withLine<T>(line: number, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
-    if (error instanceof Error) throw usageError(`line ${line}: ${error.message}`);
+    if (isError(error)) throw usageError(`line ${line}: ${error.message}`);
     throw error;
   }
 }

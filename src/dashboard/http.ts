@@ -1,6 +1,6 @@
 /** Reads JSON requests, and writes responses with the dashboard's security headers. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { GrpcStatus, QuorateError } from "../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../errors.ts";
 
 /** The body of every error response. */
 export interface ErrorBody {
@@ -65,7 +65,7 @@ export function sendError(response: ServerResponse, error: unknown): void {
 function asHttpError(error: unknown): HttpError {
   if (error instanceof HttpError) return error;
   if (error instanceof QuorateError) return new HttpError(HTTP_STATUS[error.status] ?? 500, error.code, error.message);
-  return new HttpError(500, "INTERNAL", error instanceof Error ? error.message : String(error));
+  return new HttpError(500, "INTERNAL", isError(error) ? error.message : String(error));
 }
 
 /** Returns the parsed body, whether or not a body parser has read it already. */

@@ -12,6 +12,7 @@ import { httpCheck } from "../../client/discovery/checks/http-check.ts";
 import { tcpCheck } from "../../client/discovery/checks/tcp-check.ts";
 import type { HealthCheck } from "../../client/discovery/registry/health.ts";
 import type { Registration } from "../../client/discovery/registry/registration.ts";
+import { isError } from "../../errors.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, type LibraryContext, withQuorate } from "../client-options.ts";
@@ -134,9 +135,7 @@ async function run(
     return await stayAlive(untilOver(there, group, options.linger, interrupt));
   } catch (error) {
     throw new ExitWith(
-      error instanceof Error && "code" in error && error.code === "INVALID_ARGUMENT"
-        ? ExitCode.usage
-        : ExitCode.unavailable,
+      isError(error) && "code" in error && error.code === "INVALID_ARGUMENT" ? ExitCode.usage : ExitCode.unavailable,
       `Error: ${oneLine(error)}`,
     );
   } finally {

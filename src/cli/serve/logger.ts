@@ -1,6 +1,7 @@
 /** Log lines of a member, written by pino: JSON, or readable lines for people. */
 import { pino } from "pino";
 import type { Logger } from "../../environment.ts";
+import { isError } from "../../errors.ts";
 import { escapeControls } from "../../shared/node/control-characters.ts";
 import type { LogFormat, LogLevel } from "./config.ts";
 import { descriptorOutput, type LogOutput } from "./log-outputs.ts";
@@ -55,7 +56,7 @@ function plainFields(fields: Readonly<Record<string, unknown>>): Record<string, 
 
 function plainValue(value: unknown): unknown {
   if (typeof value === "bigint") return BigInt.asUintN(64, value).toString(16);
-  if (value instanceof Error) return value.message;
+  if (isError(value)) return value.message;
   if (Array.isArray(value)) return value.map(plainValue);
   if (value instanceof Map) return plainFields(Object.fromEntries(value));
   if (typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype) {

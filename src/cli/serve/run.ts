@@ -4,7 +4,7 @@
  */
 
 import type { Logger } from "../../environment.ts";
-import { InvariantViolation, QuorateError } from "../../errors.ts";
+import { InvariantViolation, isError, QuorateError } from "../../errors.ts";
 import type { RunningMember, StopOptions } from "../../server/member/assemble.ts";
 import type { MemberOptions } from "../../server/member/member-options.ts";
 import { memoryWarning } from "../../server/member/memory-budget.ts";
@@ -124,7 +124,7 @@ export async function runServe(
     clusterStops = () => resolve({ on: "shutdown of quorate dev", handOver: false });
   });
   const outcome = await Promise.race([stopAsked, member.failed]);
-  if (outcome instanceof Error) {
+  if (isError(outcome)) {
     logger.error({ stack: outcome.stack }, oneLine(outcome));
     return fail(ExitCode.failed, `member ${config.name} stopped: ${oneLine(outcome)}`);
   }
@@ -152,7 +152,7 @@ async function stopWithin(member: ServedMember, how: StopOptions, logger: Logger
 /** Whether the user can do something about it, rather than we. */
 function isConfigurationFault(error: unknown): boolean {
   if (error instanceof InvariantViolation) return false;
-  return error instanceof QuorateError || (error instanceof Error && "code" in error);
+  return error instanceof QuorateError || (isError(error) && "code" in error);
 }
 
 /** An address that cannot be listened on is named by its flag. */
@@ -173,7 +173,7 @@ function startFault(error: unknown, config: ServeConfig): string {
 }
 
 function systemErrorPort(error: unknown): number | null {
-  if (!(error instanceof Error)) return null;
+  if (!isError(error)) return null;
   if ("port" in error && typeof error.port === "number") return error.port;
   return systemErrorPort(error.cause);
 }

@@ -1,5 +1,6 @@
 /** Runs many seeds on several threads; results come as they are ready. */
 import { Worker } from "node:worker_threads";
+import { isError } from "../../errors.ts";
 import type { SeedOptions } from "../../simulator/cluster/run-seed.ts";
 import type { SeedSummary } from "./summary.ts";
 
@@ -34,7 +35,7 @@ function work(next: () => SeedOptions | null, done: (summary: SeedSummary) => vo
     worker.on("error", (error) => {
       const seed = running === null ? "" : ` in seed ${running.seed}`;
       reject(
-        new Error(`the simulation died${seed}: ${error instanceof Error ? error.message : String(error)}`, {
+        new Error(`the simulation died${seed}: ${isError(error) ? error.message : String(error)}`, {
           cause: error,
         }),
       );

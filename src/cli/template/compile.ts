@@ -8,6 +8,7 @@ import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { Script } from "node:vm";
 import { Eta, EtaParseError, EtaRuntimeError } from "eta";
+import { isError } from "../../errors.ts";
 import { readTextFile } from "../../shared/node/text-reader.ts";
 
 const MAX_TEMPLATE_BYTES = 4 * 1024 * 1024;
@@ -111,7 +112,7 @@ function explain(eta: Eta, source: string, text: string, error: unknown): string
     const [, place = source] = /^(.+:\d+)\n/.exec(at.message) ?? [];
     const { cause } = at;
     if (cause instanceof EtaParseError) return `${place}: in an included template: ${firstLine(cause.message)}`;
-    return `${place.replace(resolve(source), source)}: ${firstLine(cause instanceof Error ? cause.message : String(cause))}`;
+    return `${place.replace(resolve(source), source)}: ${firstLine(isError(cause) ? cause.message : String(cause))}`;
   }
   if (at instanceof EtaParseError) {
     const [, what, line] = /^(.+?) at line (\d+) col \d+:/.exec(at.message) ?? [];
@@ -119,7 +120,7 @@ function explain(eta: Eta, source: string, text: string, error: unknown): string
     const place = syntaxErrorIn(eta.compileToString(text, {}));
     if (place !== null) return `${source}:${place.line}: ${place.message}`;
   }
-  return `${source}: ${firstLine(at instanceof Error ? at.message : String(at))}`;
+  return `${source}: ${firstLine(isError(at) ? at.message : String(at))}`;
 }
 
 function firstLine(message: string): string {

@@ -1,6 +1,7 @@
 /** Starts the dashboard's server for `quorate ui` and `quorate dev`. */
 import type { DashboardOptions } from "../../dashboard/index.ts";
 import type { DashboardServer } from "../../dashboard/server.ts";
+import { isError } from "../../errors.ts";
 import { oneLine, usageError } from "../failure.ts";
 
 export const DASHBOARD_PORT = 8237;
@@ -17,7 +18,7 @@ export async function listen(
     try {
       return await serveDashboard({ host, port }, options);
     } catch (error) {
-      if (!(error instanceof Error && "syscall" in error)) throw error;
+      if (!(isError(error) && "syscall" in error)) throw error;
       failure ??= error;
     }
   }

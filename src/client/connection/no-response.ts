@@ -2,7 +2,7 @@
  * What became of a call that no member ended, over whatever it travelled: may the request have arrived?
  * Each takes the endpoint, for people.
  */
-import { GrpcStatus } from "../../errors.ts";
+import { GrpcStatus, isError } from "../../errors.ts";
 import { CallFailure } from "./channel.ts";
 
 export function unavailable(endpoint: string, why: string, mayHaveArrived: boolean, cause?: unknown): CallFailure {
@@ -25,6 +25,6 @@ export function unreadable(endpoint: string, path: string, cause: unknown): Call
 }
 
 export function unsendable(cause: unknown): CallFailure {
-  const message = `cannot send the request: ${cause instanceof Error ? cause.message : String(cause)}`;
+  const message = `cannot send the request: ${isError(cause) ? cause.message : String(cause)}`;
   return new CallFailure("INVALID_ARGUMENT", GrpcStatus.invalidArgument, message, { cause, mayHaveArrived: false });
 }

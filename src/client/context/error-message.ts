@@ -1,3 +1,5 @@
+import { isError } from "../../errors.ts";
+
 /** Longer than what people read; and short enough to be written beside what it is about. Characters. */
 const LONGEST = 4_096;
 
@@ -8,7 +10,7 @@ export function reasonOf(thrown: unknown): string {
 
 /** `reasonOf` without the kind of error. */
 export function messageOf(thrown: unknown): string {
-  if (!(thrown instanceof Error)) return reasonOf(thrown);
+  if (!isError(thrown)) return reasonOf(thrown);
   try {
     // Node says of a host with several addresses only why each of them failed.
     const { errors = [] } = thrown as Partial<AggregateError>;
@@ -23,7 +25,7 @@ export function messageOf(thrown: unknown): string {
 function inWords(thrown: unknown): string {
   try {
     // What is no error seldom has words of its own: "[object Object]" helps nobody.
-    if (typeof thrown !== "object" || thrown === null || thrown instanceof Error) return String(thrown);
+    if (typeof thrown !== "object" || thrown === null || isError(thrown)) return String(thrown);
     const json: string | undefined = JSON.stringify(thrown);
     return json ?? "";
   } catch {

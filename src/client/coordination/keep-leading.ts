@@ -1,6 +1,6 @@
 /** The campaign loop behind `keepLeading`, for every kind of election and every backend. */
 import type { Clock, Random } from "../../environment.ts";
-import { QuorateError } from "../../errors.ts";
+import { isError, QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
@@ -24,7 +24,7 @@ export function keepLeading<L extends Term>(...call: Parameters<typeof campaignL
 }
 
 function isMemberFailure(error: unknown): boolean {
-  return error instanceof Error && hasCode(error.cause, "MEMBER_FAILED");
+  return isError(error) && hasCode(error.cause, "MEMBER_FAILED");
 }
 
 async function campaignLoop<L extends Term>(
@@ -78,7 +78,5 @@ async function serve<L extends Term>(
 }
 
 function isInterruption(error: unknown, signal: AbortSignal): boolean {
-  return (
-    error === signal.reason || error instanceof QuorateError || (error instanceof Error && error.name === "AbortError")
-  );
+  return error === signal.reason || error instanceof QuorateError || (isError(error) && error.name === "AbortError");
 }

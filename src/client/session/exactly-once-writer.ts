@@ -17,7 +17,7 @@
  * hang on the lease. Source: the lost-update bugs of clients that repeat writes (Jepsen, jetcd 0.8.2).
  */
 
-import type { QuorateError } from "../../errors.ts";
+import { isError, type QuorateError } from "../../errors.ts";
 import { PendingMap } from "../../shared/collections/pending-map.ts";
 import type { ByteString, Compare, KeyValue, LeaseId, ResponseOp, TxnRequest } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
@@ -174,7 +174,7 @@ export class SettledWrites {
       return null;
     } catch (error) {
       ctx.throwIfDone();
-      throw storeErrors.outcomeUnknown("a write", error instanceof Error ? error : new Error(String(error)));
+      throw storeErrors.outcomeUnknown("a write", isError(error) ? error : new Error(String(error)));
     }
   }
 

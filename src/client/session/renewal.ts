@@ -6,6 +6,7 @@
  * The server counts the TTL from a later moment, so the lease expires here first.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
+import { isError } from "../../errors.ts";
 import { LONGEST_TIMER_MS } from "../../shared/arguments/times.ts";
 
 /** The server keeps the lease for at least `ttlMs` after `sentAt`. */
@@ -86,7 +87,7 @@ export class Renewal {
       this.#renewed(renewed);
     } catch (error) {
       if (!this.#lease.check()) return;
-      this.lastError = error instanceof Error ? error : new Error(String(error));
+      this.lastError = isError(error) ? error : new Error(String(error));
       this.#plan(begun + intervalMs / RETRIES_PER_RENEWAL);
     }
   }

@@ -1,5 +1,5 @@
 /** Attributes that spans and metrics share, named as in the OpenTelemetry semantic conventions. */
-import { QuorateError } from "../../errors.ts";
+import { isError, QuorateError } from "../../errors.ts";
 
 /** A queue, topic or task type. */
 export interface Destination {
@@ -24,5 +24,5 @@ export function destinationAttributes({ system, kind, name, group }: Destination
 
 export function errorType(error: unknown): string {
   if (error instanceof QuorateError) return error.code;
-  return error instanceof Error ? error.name : OTHER;
+  return isError(error) ? error.name : OTHER;
 }

@@ -8,6 +8,7 @@ import type {
   TextMapGetter,
   TextMapSetter,
 } from "@opentelemetry/api";
+import { isError } from "../../errors.ts";
 import { messageOf } from "../context/error-message.ts";
 import { type Destination, destinationAttributes, errorType } from "./attributes.ts";
 import { EMPTY_CONTEXT, guarded, registry, runIn, SCOPE, spanOf, withSpan } from "./registry.ts";
@@ -146,7 +147,7 @@ async function endAfter<T>(span: Span | undefined, run: () => Promise<T>): Promi
       const message = messageOf(error);
       span?.setStatus({ code: ERROR, message });
       span?.setAttribute("error.type", errorType(error));
-      span?.recordException(error instanceof Error ? error : message);
+      span?.recordException(isError(error) ? error : message);
     });
     throw error;
   } finally {

@@ -13,11 +13,11 @@
  * - `CLOSED`: this is closed.
  */
 
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 
 export function transactionAborted(cause: unknown): QuorateError {
-  const why = cause instanceof Error ? cause.message : String(cause);
+  const why = isError(cause) ? cause.message : String(cause);
   return new QuorateError(
     "TRANSACTION_ABORTED",
     GrpcStatus.aborted,

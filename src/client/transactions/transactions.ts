@@ -15,6 +15,7 @@
  *        └─ http/ saga/ tcc/   services
  */
 
+import { isError } from "../../errors.ts";
 import { checkOptions, invalidArgument, MISPLACED, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
@@ -449,7 +450,7 @@ export class Transactions implements AsyncDisposable {
     const { clock } = this.#store;
     const tookMs = clock.now() - begunAt;
     this.#counts[outcome] += 1;
-    const note = cause instanceof Error ? cause.message : "";
+    const note = isError(cause) ? cause.message : "";
     this.#archive.add({ name, outcome, at: clock.wallClock(), by: "coordinator", votes, tookMs, note });
     const store = this.#store;
     tell(store, "quorate:transaction:ended", () => ({ store, name, outcome, recovered: false, tookMs, error: cause }));

@@ -6,7 +6,7 @@
  */
 
 import type { Address, Clock, ClusterId, Environment, MemberId } from "../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import type { EngineOptions, Genesis } from "../consensus/engine.ts";
 import type { Engines } from "../consensus/engines.ts";
 import type { Checksum } from "../peers/checksum.ts";
@@ -95,7 +95,7 @@ async function build(
   if (options.forceNewCluster === true) await forceNewCluster(options, engines, environment, tuning.segmentBytes);
   const identity = await identify(options, engines, environment);
   const failure = Promise.withResolvers<Error>();
-  const fail = (error: unknown): void => failure.resolve(error instanceof Error ? error : new Error(String(error)));
+  const fail = (error: unknown): void => failure.resolve(isError(error) ? error : new Error(String(error)));
 
   // The replica exists only after what it is made of; nothing below calls back before it is set.
   let replica: GroupReplica | null = null;

@@ -2,6 +2,7 @@
  * Is this member alive, and can it serve? The checks behind `/health`, `/livez` and `/readyz`, as etcd has them.
  */
 
+import { isError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { RangeRequest } from "../../shared/wire/kv.ts";
 import type { Replica } from "../replica/interface.ts";
@@ -107,7 +108,7 @@ function serializableRead({ replica }: HealthPorts): Complaint {
     replica.keyspace.range(ONE_KEY);
     return null;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return isError(error) ? error.message : String(error);
   }
 }
 

@@ -1,7 +1,7 @@
 /** One gateway call: translates between an HTTP exchange in JSON and a gRPC method. */
 import { type DescMessage, type DescMethod, toBinary } from "@bufbuild/protobuf";
 import type { Clock } from "../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { type FairQueue, Flow, type Piece } from "../../shared/grpc/fair-queue.ts";
 import type { HttpExchange } from "../../shared/grpc/http-exchange.ts";
 import type { ResponseHeader, ResponseOp } from "../../shared/wire/kv.ts";
@@ -176,7 +176,7 @@ function encoded(schema: DescMessage, json: string): Uint8Array {
   try {
     return toBinary(schema, messageOf(schema, json));
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = isError(error) ? error.message : String(error);
     const message = `the request is not a valid ${schema.typeName} in JSON: ${why}`;
     throw new QuorateError("MALFORMED_REQUEST", GrpcStatus.invalidArgument, message, { cause: error });
   }

@@ -9,7 +9,7 @@ import {
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { Answer, Call, Method } from "./grpc-listener.ts";
 
@@ -18,7 +18,7 @@ export function decodeMessage<D extends DescMessage>(schema: D, bytes: Uint8Arra
   try {
     return fromBinary(schema, bytes);
   } catch (error) {
-    const message = `the request is not a valid ${schema.typeName}: ${error instanceof Error ? error.message : String(error)}`;
+    const message = `the request is not a valid ${schema.typeName}: ${isError(error) ? error.message : String(error)}`;
     throw new QuorateError("MALFORMED_REQUEST", GrpcStatus.invalidArgument, message, { cause: error });
   }
 }
@@ -30,7 +30,7 @@ export function encodeMessage<D extends DescMessage>(schema: D, content: Message
 /** What to tell a client of anything that was thrown. */
 export function errorFor(thrown: unknown): QuorateError {
   if (thrown instanceof QuorateError) return thrown;
-  const text = thrown instanceof Error ? thrown.message : String(thrown);
+  const text = isError(thrown) ? thrown.message : String(thrown);
   return new QuorateError("INTERNAL", GrpcStatus.internal, `internal error: ${text}`, { cause: thrown });
 }
 

@@ -5,7 +5,7 @@
  *        ^____________|___________|________|        each failure or loss; `close` leads out of every state
  */
 import type { Address, Connection, MemberId, Scheduled } from "../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { addressText } from "../../shared/wire/urls.ts";
 import type { LinkTraffic, TransportContext } from "./context.ts";
 import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING, PONG } from "./frame.ts";
@@ -248,7 +248,7 @@ export class Link {
       },
       (cause: unknown) => {
         if (this.#state !== state) return;
-        const why = cause instanceof Error ? cause.message : String(cause);
+        const why = isError(cause) ? cause.message : String(cause);
         this.#fail(this.#unreachable(`cannot connect to ${addressText(address)}: ${why}`, cause));
       },
     );

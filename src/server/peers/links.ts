@@ -12,7 +12,7 @@
  * where somebody else may be.
  */
 import type { Address, Connection, Environment, Listener, MemberId, Scheduled } from "../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { addressText, amongListeners } from "../../shared/wire/urls.ts";
 import { Inbounds, type InboundsEvents } from "./acceptor.ts";
 import { type Checksum, crc32 } from "./checksum.ts";
@@ -120,7 +120,7 @@ class Links implements PeerTransport {
         this.#listeners.push(await this.#context.network.listen(address, (connection) => this.#accept(connection)));
       } catch (cause) {
         await this.close();
-        const why = cause instanceof Error ? cause.message : String(cause);
+        const why = isError(cause) ? cause.message : String(cause);
         const message = `cannot listen for peers on ${addressText(address)}: ${why}`;
         throw new QuorateError("PEER_LISTEN", GrpcStatus.failedPrecondition, message, { cause });
       }

@@ -1,5 +1,5 @@
 /** The errors this room ends with, and what a disk's error means to it. */
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 
 /** Whether a write failed because it did not fit: nothing was promised, it may be tried again. */
 export function isFull(error: unknown): boolean {
@@ -28,7 +28,7 @@ export function isTaken(error: unknown): boolean {
 }
 
 function codeOf(error: unknown): unknown {
-  return error instanceof Error && "code" in error ? error.code : undefined;
+  return isError(error) && "code" in error ? error.code : undefined;
 }
 
 /** The remedy for a damaged data directory. */
@@ -57,5 +57,5 @@ export function diskFull(message: string, cause?: unknown): QuorateError {
 }
 
 export function asError(value: unknown): Error {
-  return value instanceof Error ? value : new Error(String(value));
+  return isError(value) ? value : new Error(String(value));
 }

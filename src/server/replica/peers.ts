@@ -3,7 +3,7 @@
  * A removed member keeps its link for a while, so that it can learn of its removal.
  */
 import type { Address, Clock, Logger, MemberId } from "../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { readAddress } from "../../shared/wire/urls.ts";
 import type { Peer, Transport } from "../peers/transport.ts";
 
@@ -82,7 +82,7 @@ export class Peers {
       try {
         return [peerAddress(url)];
       } catch (error) {
-        this.#logger.error({ url }, error instanceof Error ? error.message : String(error));
+        this.#logger.error({ url }, isError(error) ? error.message : String(error));
         return [];
       }
     });

@@ -4,7 +4,7 @@
  */
 
 import type { Clock, Logger } from "../../environment.ts";
-import { QuorateError } from "../../errors.ts";
+import { isError, QuorateError } from "../../errors.ts";
 import type { SnapshotMeta } from "../consensus/engine.ts";
 import type { KeyspaceImage } from "../state-machine/keyspace.ts";
 import type { SnapshotTarget } from "./timed-snapshots.ts";
@@ -160,7 +160,7 @@ export class SnapshotTaker {
   /** What time can mend is tried again; the log keeps what the snapshot would have covered. */
   #giveUp(meta: SnapshotMeta, error: unknown): void {
     const pauseMs = error instanceof QuorateError ? (PAUSE_MS.get(error.code) ?? null) : null;
-    if (pauseMs === null) return this.#failed(error instanceof Error ? error : new Error(String(error)));
+    if (pauseMs === null) return this.#failed(isError(error) ? error : new Error(String(error)));
     this.#againAt = this.#clock.now() + pauseMs;
     this.#logger.warn({ index: meta.index }, `aborted the snapshot at index ${meta.index}: ${String(error)}`);
   }

@@ -5,6 +5,7 @@
  * its ISO string), properties that are `undefined` are omitted, and a class instance is written as its fields.
  */
 
+import { isError } from "../../errors.ts";
 import { invalidArgument, type Rule } from "./check.ts";
 import { describe, isPlainObject } from "./describe.ts";
 import { warnConverted } from "./warning.ts";
@@ -67,7 +68,7 @@ function serializing<T>(call: string, name: string, run: () => T): T {
   try {
     return run();
   } catch (error) {
-    const why = error instanceof Error ? error.message : describe(error);
+    const why = isError(error) ? error.message : describe(error);
     throw invalidArgument(`${call}: ${name} is not a JSON value (${why}): give plain data`);
   }
 }

@@ -3,6 +3,7 @@
  * far as JSON and the size limit allow, and any loss gets one warning per handler.
  */
 
+import { isError } from "../../errors.ts";
 import { describe } from "./describe.ts";
 import { describeLoss } from "./json.ts";
 import { warnOnce } from "./warning.ts";
@@ -26,7 +27,7 @@ export function stringifyResult(value: unknown, what: string, maxBytes: number =
     const loss = describeLoss(value);
     if (loss !== null) warnLossy(what, `loses data as JSON (${loss}): use plain data`);
   } catch (error) {
-    const why = error instanceof Error ? String(error.message).split("\n")[0] : describe(error);
+    const why = isError(error) ? String(error.message).split("\n")[0] : describe(error);
     warnLossy(what, `is stored only as far as JSON allows (${why}): use plain data`);
     text = JSON.stringify(copy(value, "", [], { values: MAX_COPIED_VALUES }));
   }

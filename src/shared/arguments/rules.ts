@@ -1,5 +1,6 @@
 /** The rules that specs are made of. Import as `* as is`; `check.ts` shows the use. */
 
+import { isError } from "../../errors.ts";
 import {
   badValue,
   converting,
@@ -64,7 +65,7 @@ export const textOrNumber: Rule = orNumber(text);
 
 /** A label or reason. Only people read it, so an error is converted too, and a lone surrogate becomes U+FFFD. */
 export const remark: Rule = converting(textOrNumber, (value) =>
-  value instanceof Error || (typeof value === "string" && !isWellFormed(value))
+  isError(value) || (typeof value === "string" && !isWellFormed(value))
     ? String(value).replace(/\p{Surrogate}/gu, "\ufffd")
     : undefined,
 );

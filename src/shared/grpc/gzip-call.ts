@@ -4,7 +4,7 @@
  * A message can inflate a thousandfold, so flow control alone does not bound the work. Messages therefore wait in
  * compressed form, and are inflated one at a time through the connection's fair queue.
  */
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import type { CallPeer } from "./call.ts";
 import type { Piece } from "./fair-queue.ts";
 import type { Stream } from "./http2/stream.ts";
@@ -94,7 +94,7 @@ export class GzipCall extends ServerCall {
       const text = `grpc: received message after decompression larger than max ${this.#maxBytes}`;
       return new QuorateError("RESOURCE_EXHAUSTED", GrpcStatus.resourceExhausted, text);
     } catch (cause) {
-      const text = `grpc: failed to decompress the message: ${cause instanceof Error ? cause.message : String(cause)}`;
+      const text = `grpc: failed to decompress the message: ${isError(cause) ? cause.message : String(cause)}`;
       return new QuorateError("INTERNAL", GrpcStatus.internal, text, { cause });
     }
   }

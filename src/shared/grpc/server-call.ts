@@ -3,7 +3,7 @@
  * wrong. One class for all kinds of calls, so that a call costs one object.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import type { BidiCall, CallPeer } from "./call.ts";
 import type { Piece } from "./fair-queue.ts";
 import { ErrorCode } from "./http2/frames.ts";
@@ -294,7 +294,7 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageTaker {
   }
 
   #fail(error: unknown): void {
-    const text = error instanceof Error ? error.message : String(error);
+    const text = isError(error) ? error.message : String(error);
     this.end(new QuorateError("INTERNAL", GrpcStatus.internal, `internal error: ${text}`, { cause: error }));
   }
 

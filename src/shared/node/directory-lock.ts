@@ -21,6 +21,7 @@ import os from "node:os";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import type { DiskError, LockOptions } from "../../environment.ts";
+import { isError } from "../../errors.ts";
 import { diskError } from "./disk-error.ts";
 
 /** The most bytes in a socket's path: 108 on Linux, 104 on macOS, with the closing zero. */
@@ -60,7 +61,7 @@ async function lockWithPipe(directory: string): Promise<{ release(): Promise<voi
 }
 
 function hasCode(error: unknown, codes: readonly string[]): boolean {
-  return error instanceof Error && "code" in error && typeof error.code === "string" && codes.includes(error.code);
+  return isError(error) && "code" in error && typeof error.code === "string" && codes.includes(error.code);
 }
 
 async function tryLock(directory: string, keepStale: boolean): Promise<{ release(): Promise<void> }> {

@@ -19,7 +19,7 @@ import {
   type TLSSocket,
 } from "node:tls";
 import type { Address, Logger } from "../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { socketHostName } from "../wire/urls.ts";
 import { checkedSocketPath, remoteIpOf } from "./bind.ts";
 import { type CertificatePolicy, policyProblem, presentedBy } from "./certificate-policy.ts";
@@ -202,7 +202,7 @@ export class Encryption implements Disposable {
       logger.info({}, `reloaded the certificates for ${side}s`);
     } catch (error) {
       // One of them may be new, and the other not yet.
-      const why = error instanceof Error ? error.message : String(error);
+      const why = isError(error) ? error.message : String(error);
       logger.warn({}, `cannot load the new certificates for ${side}s, keeping the previous ones: ${why}`);
     }
   };
@@ -309,6 +309,6 @@ function readPem(path: string): string {
 }
 
 function unusable(what: string, cause: unknown, advice: string): QuorateError {
-  const why = cause instanceof Error ? `: ${cause.message}` : "";
+  const why = isError(cause) ? `: ${cause.message}` : "";
   return new QuorateError("CONFIG", GrpcStatus.invalidArgument, `${what}${why}; ${advice}`, { cause });
 }

@@ -1,4 +1,6 @@
 /** One run of the simulator from a seed: a life with faults, coming to rest, and the verdict of all checkers. */
+
+import { isError } from "../../errors.ts";
 import { historyCheckers } from "./checkers/index.ts";
 import { Workload } from "./clients/workload.ts";
 import { damageMajority } from "./faults/majority-damage.ts";
@@ -61,7 +63,7 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
     // Recipes write by themselves, which plain checkers would call made up.
     if (world.violation === null && recipes === null) judge(world);
   } catch (error) {
-    world.violated("no exception", error instanceof Error ? (error.stack ?? error.message) : String(error));
+    world.violated("no exception", isError(error) ? (error.stack ?? error.message) : String(error));
   }
   const { observer } = world;
   const { calls } = observer.recorder;

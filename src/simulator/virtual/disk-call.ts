@@ -1,3 +1,4 @@
+import { isError } from "../../errors.ts";
 import type { SeededRandom } from "../../server/consensus/random.ts";
 import type { VirtualProcess } from "./process.ts";
 import type { Action, Timeline } from "./timeline.ts";
@@ -160,7 +161,7 @@ export class DiskCall<T> implements Action, PendingCall {
       this.#value = work();
     } catch (error) {
       this.#isDone = true;
-      this.#error = error instanceof Error ? error : new Error(String(error));
+      this.#error = isError(error) ? error : new Error(String(error));
     }
   }
 }

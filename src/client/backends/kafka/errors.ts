@@ -1,5 +1,5 @@
 /** Translates Kafka's error codes and the peer's exceptions. `UNAVAILABLE` marks the errors that a retry can fix. */
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
 
@@ -56,7 +56,7 @@ export function isRebalance(error: unknown): boolean {
 
 export function fromConnection(error: unknown, address: string): QuorateError {
   const chain: (Error & { code?: string; apiId?: string })[] = [];
-  for (let link = error; link instanceof Error; link = link instanceof AggregateError ? link.errors[0] : link.cause) {
+  for (let link = error; isError(link); link = link instanceof AggregateError ? link.errors[0] : link.cause) {
     chain.push(link);
   }
   const root = chain.at(-1);

@@ -1,5 +1,6 @@
 import { isIP } from "node:net";
 import { type ConnectionOptions, connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
+import { isError } from "../../../errors.ts";
 import { checkedSocketPath } from "../../../shared/node/bind.ts";
 import { Trust } from "../../../shared/node/trust.ts";
 import { storeErrors } from "../errors.ts";
@@ -25,7 +26,7 @@ export function encryptionOf({ ca, cert, key, serverName, insecureSkipVerify = f
     const context = createSecureContext({ ...trust.options, cert: pem(cert), key: pem(key), minVersion: "TLSv1.2" });
     return { context, trust, serverName, insecureSkipVerify };
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = isError(error) ? error.message : String(error);
     throw storeErrors.invalidArgument(`invalid tls options: ${why}: pass ca, cert and key in PEM format`);
   }
 }

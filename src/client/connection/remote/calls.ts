@@ -6,7 +6,7 @@
  * rejected with OUTCOME_UNKNOWN.
  */
 import type { Clock, Random } from "../../../environment.ts";
-import type { QuorateError } from "../../../errors.ts";
+import { isError, type QuorateError } from "../../../errors.ts";
 import type { ResponseHeader } from "../../../shared/wire/kv.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
 import { Backoff } from "../backoff.ts";
@@ -161,7 +161,7 @@ export class Calls {
   }
 
   #broken(ctx: Limit, error: unknown): QuorateError {
-    const cause = error instanceof Error ? error : new Error(String(error));
+    const cause = isError(error) ? error : new Error(String(error));
     return storeErrors.outcomeUnknown(ctx.what, cause);
   }
 }

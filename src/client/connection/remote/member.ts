@@ -1,4 +1,5 @@
 import type { Clock, Random, Scheduled } from "../../../environment.ts";
+import { isError } from "../../../errors.ts";
 import { Backoff } from "../backoff.ts";
 import type { Channel, Dialler } from "../channel.ts";
 import type { RemoteLimits } from "./options.ts";
@@ -147,7 +148,7 @@ export class Member {
   #missed(attempt: AbortController, error: unknown): void {
     const standing = this.#standing;
     if (standing.is !== "dialling" || standing.attempt !== attempt) return;
-    this.error = error instanceof Error ? error : new Error(String(error));
+    this.error = isError(error) ? error : new Error(String(error));
     this.#rest();
   }
 

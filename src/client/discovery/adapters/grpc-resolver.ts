@@ -5,6 +5,7 @@
  * Written for grpc-js from 1.14 on, which its program hands in: this package does not bring it along.
  */
 
+import { isError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
@@ -115,7 +116,7 @@ export function registerQuorateResolver(
         if (watching.signal.aborted) return;
         // It is asked again, later and later.
         this.#watching = null;
-        this.#refuse(error instanceof Error ? error.message : String(error));
+        this.#refuse(isError(error) ? error.message : String(error));
       });
     }
 

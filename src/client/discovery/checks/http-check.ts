@@ -1,3 +1,4 @@
+import { isError } from "../../../errors.ts";
 import { checkOptions, rule, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { type HealthCheck, TIMING } from "../registry/health.ts";
@@ -34,7 +35,7 @@ export function httpCheck(url: string | URL, options: HttpCheckOptions = {}): He
     async probe({ signal }) {
       const response = await fetch(url, { method, headers, signal, redirect: "manual" }).catch((error: Error) => {
         // fetch says "fetch failed", and why in the cause.
-        throw error.cause instanceof Error ? error.cause : error;
+        throw isError(error.cause) ? error.cause : error;
       });
       await response.body?.cancel();
       if (!response.ok) throw new Error(`status ${response.status}`);

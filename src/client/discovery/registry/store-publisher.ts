@@ -2,7 +2,7 @@
  * Publishes an instance as a key attached to its session's lease. An ID has at most one instance, and the key of a dead
  * process expires with the session. If a shared session is lost, the instance is registered again on its replacement.
  */
-import type { QuorateError } from "../../../errors.ts";
+import { isError, type QuorateError } from "../../../errors.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
@@ -146,7 +146,7 @@ export class StorePublisher implements Publisher {
   /** A permanent error ends the registration. */
   #failed(error: unknown): void {
     if (this.#local.signal.aborted) return;
-    this.#local.lastError = error instanceof Error ? error : new Error(String(error));
+    this.#local.lastError = isError(error) ? error : new Error(String(error));
     const passes = isRetryable(error) || hasCode(error, "OUTCOME_UNKNOWN", "NO_SPACE");
     if (!passes || !this.#sessions.replaces) this.#local.finish(error);
   }

@@ -13,7 +13,7 @@
  * Another refusal of a program's statement is the driver's own error, which programs know.
  */
 
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import type { Limit } from "../../connection/remote/call-deadline.ts";
 import { isParticipantName } from "../names.ts";
@@ -105,5 +105,5 @@ export function checkParticipantName(name: string, longest: number): void {
 }
 
 function wordsOf(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause);
+  return isError(cause) ? cause.message : String(cause);
 }

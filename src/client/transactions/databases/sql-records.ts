@@ -5,6 +5,7 @@
  * is pointed at the wrong database fails instead of starting a second, empty set of records.
  */
 
+import { isError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
@@ -227,5 +228,5 @@ export class SqlRecords implements TransactionRecords {
 }
 
 function causeOf(error: unknown): unknown {
-  return error instanceof Error ? error.cause : undefined;
+  return isError(error) ? error.cause : undefined;
 }

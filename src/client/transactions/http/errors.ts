@@ -11,14 +11,14 @@
  * - `REFUSED`: the service said no in words of its own.
  * - `INVALID_ARGUMENT`, `BAD_ANSWER`: what cannot be used, from either side.
  */
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 
 export function unauthenticated(why: string): QuorateError {
   return new QuorateError("UNAUTHENTICATED", GrpcStatus.unauthenticated, why, { retryable: false });
 }
 
 export function unavailable(what: string, cause: unknown): QuorateError {
-  const why = cause instanceof Error ? cause.message : String(cause);
+  const why = isError(cause) ? cause.message : String(cause);
   return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, `${what}: ${why}`, { cause });
 }
 

@@ -9,7 +9,7 @@
  * service's, to this request. Must not know: what a service does with its calls.
  */
 
-import { QuorateError } from "../../../errors.ts";
+import { isError, QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { jsonValue } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -346,7 +346,7 @@ function parsed(url: string): URL {
 
 /** What `fetch` hides behind "fetch failed". */
 function causeOf(error: unknown): unknown {
-  return error instanceof Error && error.cause instanceof Error ? error.cause : error;
+  return isError(error) && isError(error.cause) ? error.cause : error;
 }
 
 function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {

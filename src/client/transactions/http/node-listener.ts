@@ -1,3 +1,4 @@
+import { isError } from "../../../errors.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 /** A handler in the way of `fetch` behind `node:http`: said in types of its own, so that nothing of Node is imported. */
 
@@ -43,7 +44,7 @@ export function nodeListener(
   };
   return (request, response) => {
     answer(request, response).catch((error: unknown) =>
-      response.destroy(error instanceof Error ? error : new Error(String(error))),
+      response.destroy(isError(error) ? error : new Error(String(error))),
     );
   };
 }

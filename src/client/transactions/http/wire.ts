@@ -8,7 +8,7 @@
  * from something in between.
  */
 
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { parseExact } from "../../../shared/arguments/json.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
@@ -80,7 +80,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
 /** Which status an error is answered with, and its body. */
 export function errorAnswer(error: unknown): { readonly status: number; readonly body: ErrorBody } {
   if (!(error instanceof QuorateError)) {
-    const message = error instanceof Error ? error.message : String(error);
+    const message = isError(error) ? error.message : String(error);
     return { status: 422, body: { code: "REFUSED", message, retryable: false } };
   }
   const { code, message, retryable } = error;

@@ -1,6 +1,6 @@
 /** Errors that are specific to three-phase commit. */
 
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import type { Outcome } from "../protocol/machine.ts";
 
@@ -38,9 +38,7 @@ export function noMajority(
   participants: readonly string[],
   failures: ReadonlyMap<string, unknown>,
 ): QuorateError {
-  const reasons = [...failures].map(
-    ([one, error]) => `; ${one}: ${error instanceof Error ? error.message : String(error)}`,
-  );
+  const reasons = [...failures].map(([one, error]) => `; ${one}: ${isError(error) ? error.message : String(error)}`);
   return unavailable(
     `${name} needs a majority of ${participants.join(", ")}: run recovery when more of them respond${reasons.join("")}`,
     failures.values().next().value,

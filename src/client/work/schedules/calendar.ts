@@ -6,6 +6,7 @@
  * clock repeats it, and right after the change when the clock skips it.
  */
 import { Cron } from "croner";
+import { isError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 
 /** The timing of a schedule: a cron pattern with a time zone (default UTC), or an interval in ms. */
@@ -25,7 +26,7 @@ export function nextTime(when: When, afterMs: number): number | null {
     const options = { timezone: timeZone, paused: true, fixedTimeRule: "no-wildcard" } as const;
     return new Cron(withStepsListed(cron), options).nextRun(new Date(afterMs))?.getTime() ?? null;
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = isError(error) ? error.message : String(error);
     throw invalidArgument(`invalid schedule ${JSON.stringify(cron)} in ${JSON.stringify(timeZone)}: ${why}`);
   }
 }

@@ -11,7 +11,7 @@
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import { storeErrors } from "../../../client/connection/errors.ts";
 import type { Logger } from "../../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { nullLogger } from "../../../shared/node/logger.ts";
@@ -77,9 +77,7 @@ export class MemberThread {
     this.#worker = launch(script, plan);
     this.#worker.on("message", (message: FromThread) => this.#take(message));
     // It could not be loaded, or its heap was full.
-    this.#worker.on("error", (error) =>
-      this.#end(this.#ended(error instanceof Error ? error : new Error(String(error)))),
-    );
+    this.#worker.on("error", (error) => this.#end(this.#ended(isError(error) ? error : new Error(String(error)))));
     this.#worker.on("exit", (code) => this.#exit(code));
     this.#worker.unref();
     // A thread that dies closes the port before it reports why. Pending calls then no longer keep the process alive.

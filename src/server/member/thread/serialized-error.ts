@@ -1,5 +1,5 @@
 /** Errors on their way between threads, where classes and codes do not survive by themselves. */
-import { type GrpcStatus, QuorateError } from "../../../errors.ts";
+import { type GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 
 export interface ErrorNote {
   readonly name: string;
@@ -17,7 +17,7 @@ export interface ErrorNote {
 const DEEPEST = 4;
 
 export function noteOf(error: unknown, depth = 0): ErrorNote {
-  if (!(error instanceof Error)) {
+  if (!isError(error)) {
     const message = String(error);
     return { name: "Error", message, stack: null, code: null, status: null, retryable: false, cause: null };
   }

@@ -1,7 +1,7 @@
 /** What runs in the member's thread: the member, until it is told to stop or fails. Nothing imports this file. */
 import { parentPort, workerData } from "node:worker_threads";
 import type { Logger } from "../../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { nullLogger } from "../../../shared/node/logger.ts";
@@ -116,7 +116,7 @@ function raise(error: Error): never {
 
 /** What the system itself refuses at the start is the disk's: who cannot listen says so in words of our own. */
 function refusal(error: unknown): unknown {
-  if (!(error instanceof Error) || !("syscall" in error)) return error;
+  if (!isError(error) || !("syscall" in error)) return error;
   const message = `cannot use ${options.dataDir} as data directory: ${error.message}; choose a writable directory`;
   return new QuorateError("DATA_DIR", GrpcStatus.failedPrecondition, message, { cause: error });
 }

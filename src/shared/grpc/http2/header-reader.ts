@@ -2,6 +2,8 @@
  * Makes of header blocks what they mean. A client asks again and again with the same few blocks, a dozen bytes each once
  * its table is filled: a block that was read before, with the same table, is not read again.
  */
+
+import { isError } from "../../../errors.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import type { Field } from "../hpack/field.ts";
 import { ConnectionError } from "./errors.ts";
@@ -55,7 +57,7 @@ export class HeaderReader<Meaning> {
     try {
       return this.#decoder.decode(bytes, from, to);
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
+      const why = isError(error) ? error.message : String(error);
       throw new ConnectionError(ErrorCode.compressionError, `a header block cannot be read: ${why}`);
     }
   }

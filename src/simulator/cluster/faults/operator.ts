@@ -1,4 +1,6 @@
 /** The person who runs the cluster: adds, promotes, removes and replaces members, and asks again when it did not work. */
+
+import { isError } from "../../../errors.ts";
 import type { Replica } from "../../../server/replica/interface.ts";
 import type { WorldMember } from "../world/member.ts";
 import type { World } from "../world/world.ts";
@@ -128,7 +130,7 @@ export class Operator {
       member.enter(() => {
         ask(replica).then(
           () => answer("answered"),
-          (error: unknown) => answer(error instanceof Error ? error.message : String(error)),
+          (error: unknown) => answer(isError(error) ? error.message : String(error)),
         );
       });
       // Its process may die, or stand still, without an answer.

@@ -6,7 +6,7 @@
 
 import { rangeRequest } from "../../../client/kv/requests.ts";
 import { TRANSACTIONS } from "../../../client/transactions/transactions.ts";
-import { QuorateError } from "../../../errors.ts";
+import { isError, QuorateError } from "../../../errors.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { pick } from "../../../shared/arguments/check.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
@@ -192,7 +192,7 @@ export class RecipeWorkload implements Stage {
   }
 
   unexpected(life: ProgramLife, what: string, error: unknown): void {
-    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    const text = isError(error) ? (error.stack ?? error.message) : String(error);
     const code = error instanceof QuorateError ? `${error.code}: ` : "";
     this.#world.violated("recipes fail as they say", `${life.name}, ${what}: ${code}${text}`);
   }

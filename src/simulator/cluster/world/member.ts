@@ -4,7 +4,7 @@
  */
 
 import type { Clock, Logger, MemberId } from "../../../environment.ts";
-import { InvariantViolation, QuorateError } from "../../../errors.ts";
+import { InvariantViolation, isError, QuorateError } from "../../../errors.ts";
 import type { EngineKind } from "../../../server/consensus/engines.ts";
 import { assemble, type RunningMember } from "../../../server/member/assemble.ts";
 import type { MemberOptions } from "../../../server/member/member-options.ts";
@@ -210,11 +210,11 @@ export class WorldMember {
   /** The process ended by itself. */
   #ended(process: VirtualProcess, error: unknown): void {
     if (process !== this.#process || !process.alive) return;
-    const text = error instanceof Error ? error.message : String(error);
+    const text = isError(error) ? error.message : String(error);
     this.#events.note(this, `ends: ${text}`);
     const code = error instanceof QuorateError ? error.code : null;
-    if (error instanceof InvariantViolation || !(error instanceof Error) || isProgrammingError(error)) {
-      const where = error instanceof Error ? (error.stack ?? text) : text;
+    if (error instanceof InvariantViolation || !isError(error) || isProgrammingError(error)) {
+      const where = isError(error) ? (error.stack ?? text) : text;
       this.#events.violated(this, "no broken invariant", `${this.name} stopped itself: ${where}`);
     } else if (code === "DATA_CORRUPT" && !this.damaged) {
       this.#events.violated(this, "undamaged data is accepted", `${this.name} refuses its own data: ${text}`);
@@ -239,5 +239,5 @@ export class WorldMember {
  */
 function isProgrammingError(error: Error): boolean {
   if (error instanceof TypeError || error instanceof RangeError || error instanceof ReferenceError) return true;
-  return error.cause instanceof Error ? isProgrammingError(error.cause) : !("code" in error);
+  return isError(error.cause) ? isProgrammingError(error.cause) : !("code" in error);
 }

@@ -3,6 +3,7 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
+import { isError } from "../../../errors.ts";
 import type { Effects, Engine, EngineOptions, EngineStart, Input, Status } from "../../../server/consensus/engine.ts";
 import type { EngineKind } from "../../../server/consensus/engines.ts";
 import { Properties } from "../../../server/consensus/invariant-checks/properties.ts";
@@ -106,7 +107,7 @@ export class WorldObserver implements EngineObserver {
   }
 
   #failed(error: unknown): void {
-    if (!(error instanceof Error) || error.name !== "SafetyViolation") throw error;
+    if (!isError(error) || error.name !== "SafetyViolation") throw error;
     this.#world.violated(propertyOf(error), error.message);
   }
 }

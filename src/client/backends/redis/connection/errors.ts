@@ -1,5 +1,5 @@
 /** Translates socket errors and Redis error replies into the codes that `RedisConnection.run` documents. */
-import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../../errors.ts";
 import { unavailable } from "../../../drivers/errors.ts";
 
 /** Redis 6 wraps an error that a script raised. ioredis wraps the last error of a series of attempts. */
@@ -26,7 +26,7 @@ export class Silence extends Error {}
 
 /** The text of the error reply behind `error`, or null if Redis did not reply. */
 export function replyOf(error: unknown): string | null {
-  if (!(error instanceof Error)) return null;
+  if (!isError(error)) return null;
   if (error instanceof QuorateError) return replyOf(error.cause);
   // Redis repeats the arguments of an unknown command, which may be a password.
   const text = error.message.replace(WRAPPER, "").replace(/, with args beginning with.*/s, "");
@@ -86,7 +86,7 @@ export function notConnected(server: string, cause: unknown): QuorateError {
 /** A one-line description of a socket error. */
 export function reasonOf(cause: unknown): string {
   if (cause instanceof AggregateError) return cause.errors.map(reasonOf).join(", ");
-  if (!(cause instanceof Error)) return String(cause);
+  if (!isError(cause)) return String(cause);
   return "reason" in cause && typeof cause.reason === "string" ? cause.reason : cause.message || cause.name;
 }
 

@@ -6,7 +6,7 @@
  *                     └─ time is over: the session is killed, so that it holds no locks
  */
 
-import { QuorateError } from "../../../../errors.ts";
+import { isError, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
@@ -285,7 +285,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   #refusal(what: string, error: unknown): unknown {
     const cause = errorNumber(error) === ErrorNumber.wrongState ? (this.#lastRefusal ?? error) : error;
     if (isConflict(errorNumber(error) ?? 0)) return conflict(what, error);
-    return cause instanceof Error && "retryable" in cause ? cause : refused(what, cause);
+    return isError(cause) && "retryable" in cause ? cause : refused(what, cause);
   }
 
   /** Rolls back and releases the session. Returns false if that failed, and the connection was closed instead. */

@@ -3,6 +3,8 @@
  * types; and what the server's errors mean.
  */
 
+import { isError } from "../../../../errors.ts";
+
 /** A pool from `createPool(…)` in `mysql2/promise`. */
 export interface MariadbPool {
   getConnection(): Promise<MariadbConnection>;
@@ -71,7 +73,7 @@ export const ErrorNumber = {
 
 /** Of what the server says; null: it is no answer of the server. */
 export function errorNumber(error: unknown): number | null {
-  if (!(error instanceof Error) || !("errno" in error) || !("sqlState" in error)) return null;
+  if (!isError(error) || !("errno" in error) || !("sqlState" in error)) return null;
   return typeof error.errno === "number" && typeof error.sqlState === "string" ? error.errno : null;
 }
 

@@ -3,6 +3,8 @@
  * what its errors mean.
  */
 
+import { isError } from "../../../../errors.ts";
+
 /** A pool from `new pg.Pool(…)`. Add an `error` listener, or a lost server connection crashes the process. */
 export interface PostgresPool {
   connect(): Promise<PostgresClient>;
@@ -27,7 +29,7 @@ export interface PostgresResult<Row = Record<string, unknown>> {
 
 /** Five characters of what the server says; null: it is no answer of the server. */
 export function sqlState(error: unknown): string | null {
-  if (!(error instanceof Error) || !("code" in error) || !("severity" in error)) return null;
+  if (!isError(error) || !("code" in error) || !("severity" in error)) return null;
   return typeof error.code === "string" && /^[0-9A-Z]{5}$/.test(error.code) ? error.code : null;
 }
 
