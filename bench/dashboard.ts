@@ -72,7 +72,7 @@ async function populate(q: Quorate): Promise<void> {
   const submit = (from: number, to: number): ReturnType<typeof type.submitAll> =>
     type.submitAll(Array.from({ length: to - from }, (_, index) => ({ input: from + index })));
   const finished = Math.ceil(tasks / 100);
-  const worker = type.start({ capacity: 64 });
+  const worker = type.start({ concurrency: 64 });
   await Promise.allSettled((await submit(0, finished)).map((task) => task.result()));
   await worker.drain();
   for (let from = finished; from < tasks; from += BATCH) await submit(from, Math.min(tasks, from + BATCH));

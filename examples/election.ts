@@ -18,7 +18,7 @@ const watching = (async () => {
 
 const first: Leadership = await one.election(name).campaign("one");
 const candidate = two.election(name).campaign("two");
-while ((await one.election(name).standing()).length < 2);
+while ((await one.election(name).status()).length < 2);
 console.log("leader:", (await one.election(name).leader())?.value);
 
 await until("one");

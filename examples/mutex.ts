@@ -26,7 +26,7 @@ await one.lock(name).run(async (lock) => {
 // The holder pauses for longer than its TTL.
 const lost = await one.lock(name).acquire();
 const next = two.lock(name, { label: "two" }).acquire();
-while ((await two.lock(name).standing()).waiting.length === 0);
+while ((await two.lock(name).status()).waiting.length === 0);
 blockEventLoop(6_000);
 console.log("still held:", lost.held, "because of", codeOf(lost.signal.reason));
 

@@ -35,5 +35,5 @@ const [message] = await consumer.receive({ timeoutMs: 10_000 });
 await message?.reject("eve has no address");
 for await (const letter of outbox.deadLetters.list()) {
   console.log("dead letter:", letter.reason, letter.value);
-  await outbox.deadLetters.drop(letter.token);
+  await outbox.deadLetters.drop(letter.messageId);
 }

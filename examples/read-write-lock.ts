@@ -28,9 +28,9 @@ await second.release();
 order.push("second reader left");
 await Promise.all([writing, reading]);
 console.log(order.filter((event) => !event.endsWith("left")).join(", then "));
-console.log("holders and waiters:", (await lock.standing()).length);
+console.log("holders and waiters:", (await lock.status()).length);
 
 /** Waits until the lock has this many holders and waiters. */
 async function waitForRequests(count: number): Promise<void> {
-  while ((await lock.standing()).length < count);
+  while ((await lock.status()).length < count);
 }

@@ -23,8 +23,8 @@ console.log(`never more than ${most} at once, now ${open}`);
 // Requests are granted in FIFO order, so small ones cannot overtake a large one.
 const holder = await connections.acquire({ permits: 2 });
 const many = connections.acquire({ permits: 2 });
-while ((await connections.standing()).length < 2);
-for (const { permits, holds } of await connections.standing()) console.log(permits, holds ? "held" : "requested");
+while ((await connections.status()).length < 2);
+for (const { permits, holds } of await connections.status()) console.log(permits, holds ? "held" : "requested");
 console.log("free permit denied while another request waits:", (await connections.tryAcquire()) === null);
 await holder.release();
 await (await many).release();

@@ -23,7 +23,7 @@ const list = worker.tasks.define("guide/list", async (_: null, context) => {
   const parts = await context.dependencies();
   return parts.map((part) => (part.state === "done" ? part.result : part.state));
 });
-await using _counting = count.start({ capacity: 4 });
+await using _counting = count.start({ concurrency: 4 });
 await using _listing = list.start();
 
 // Producer: submitting needs only the task type's name.

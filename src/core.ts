@@ -62,7 +62,7 @@ export type * from "./client/coordination/interfaces.ts";
 export { Latch } from "./client/coordination/latch.ts";
 export { Group, type GroupOptions, type Member, Membership } from "./client/coordination/membership.ts";
 export { MultiHold, MultiLock, type MultiLockOptions } from "./client/coordination/multi-lock.ts";
-export { Lock, Mutex, type MutexOptions, type Standing } from "./client/coordination/mutex.ts";
+export { Lock, type LockStatus, Mutex, type MutexOptions, type Standing } from "./client/coordination/mutex.ts";
 export {
   type Candidacy,
   RankedElection,
@@ -147,7 +147,7 @@ export { Transaction, type TransactionOptions } from "./client/kv/transaction.ts
 export { TxnBuilder, type TxnOutcome } from "./client/kv/txn-builder.ts";
 export { type BalancerOptions, balancer, type PolicyName } from "./client/placement/balance/balancer.ts";
 export type { OutlierOptions } from "./client/placement/balance/outliers.ts";
-export type { Ask, Balancer, Picked } from "./client/placement/balance/policy.ts";
+export type { Ask, Balancer, Picked, PickRequest, PickResult } from "./client/placement/balance/policy.ts";
 export type { PoolOptions } from "./client/placement/balance/pool.ts";
 export type { SlowStartOptions } from "./client/placement/balance/slow-start.ts";
 export { type BoundedLoadOptions, locateBounded } from "./client/placement/bounded-load.ts";
@@ -191,7 +191,12 @@ export type {
 } from "./client/transactions/participant.ts";
 export { refused } from "./client/transactions/saga/errors.ts";
 export { type CancelSagaOptions, SagaHandle, type SagaStatus } from "./client/transactions/saga/handle.ts";
-export { type SagaDeed, type SagaFilter, SagaOperations } from "./client/transactions/saga/operations.ts";
+export {
+  type SagaAuditInfo,
+  type SagaDeed,
+  type SagaFilter,
+  SagaOperations,
+} from "./client/transactions/saga/operations.ts";
 export {
   type CompensationContext,
   SagaPlan,
@@ -212,7 +217,7 @@ export {
 } from "./client/transactions/saga/sagas.ts";
 export { storeParticipant } from "./client/transactions/store/store-participant.ts";
 export { TransactionKv, type TransactionKvOptions } from "./client/transactions/store/transaction-kv.ts";
-export { type CallBarrier, type Passed } from "./client/transactions/tcc/barrier.ts";
+export { type BarrierResult, type CallBarrier, type Passed } from "./client/transactions/tcc/barrier.ts";
 export {
   type SqlBarrier,
   type SqlBarrierOptions,

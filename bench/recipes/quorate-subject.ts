@@ -34,7 +34,7 @@ export function clientOf(q: Quorate): Client {
         const office = await q.election(name).campaign("", { timeoutMs: CALL_MS });
         return () => office.resign();
       },
-      standing: async (name) => (await q.election(name).standing()).length,
+      standing: async (name) => (await q.election(name).status()).length,
     },
     close: () => q.close(),
   };

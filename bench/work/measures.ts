@@ -41,18 +41,18 @@ function works(count: number): readonly Work[] {
   return Array.from({ length: count }, (_, n) => ({ n, text: TEXT }));
 }
 
-/** @param lanes so many senders of single messages at once */
-function enqueue(lanes: number): Measure {
+/** @param senders number of concurrent senders of single messages */
+function enqueue(senders: number): Measure {
   return {
-    name: lanes === 1 ? "enqueue, one after the other" : `enqueue, ${lanes} at once`,
+    name: senders === 1 ? "enqueue, one after the other" : `enqueue, ${senders} at once`,
     run: (subject, messages) =>
       withQueue(subject, async (_queue, sender) => {
         for (const work of works(Math.min(WARM_UP, messages))) await sender.send(work);
-        const left = [...works(lanes === 1 ? Math.ceil(messages / SINGLE_SHARE) : messages)];
+        const left = [...works(senders === 1 ? Math.ceil(messages / SINGLE_SHARE) : messages)];
         const times: number[] = [];
         const began = performance.now();
         await Promise.all(
-          Array.from({ length: lanes }, async () => {
+          Array.from({ length: senders }, async () => {
             for (let work = left.pop(); work !== undefined; work = left.pop()) {
               const sent = performance.now();
               await sender.send(work);

@@ -54,7 +54,7 @@ export function taskSubject(name: string, endpoint: Endpoints, { connect }: type
           await handle(work);
           return null;
         },
-        { capacity: concurrency },
+        { concurrency },
       );
       return { close: () => drained(worker, q) };
     },

@@ -28,6 +28,6 @@ async function sum(_: null, context: TaskContext): Promise<Counts> {
   return counts;
 }
 
-const handlers: WorkerModule = { "fleet/count": { handler: count, capacity: 2 }, "fleet/sum": sum };
+const handlers: WorkerModule = { "fleet/count": { handler: count, concurrency: 2 }, "fleet/sum": sum };
 
 export default handlers;

@@ -18,7 +18,7 @@ export default (q) => ({
   shout: (text) => text.toUpperCase(),
   "add all": async (_, context) => (await context.dependencies()).reduce((sum, { result }) => sum + result, 0),
   one: { handler: () => 1, capacity: 2 },
-  fails: { handler: () => { throw new Error("no paper"); }, attempts: 1 },
+  fails: { handler: () => { throw new Error("no paper"); }, attempts: 1, concurrency: 2 },
   // Ends when it is let go, or when it has done so many steps.
   slow: {
     handler: async (steps, context) => {
@@ -92,6 +92,20 @@ describe("queue", { timeout: 600_000 }, () => {
     follow.signal("SIGINT");
     assert.equal((await follow.ended()).code, 0);
     assert.match(await said("queue", "stats", "mail", "-w", "json"), /"held":0/);
+  });
+
+  test("--partitions sets the partition count, and --lanes is a hidden older name for it", async () => {
+    await said("queue", "send", "narrow", "one", "--lanes", "2");
+    await said("queue", "send", "narrow", "two", "--lanes", "2", "--partitions", "2");
+    const received = await said("queue", "receive", "narrow", "--partitions", "2", "--max", "2");
+    assert.deepEqual(received.trim().split("\n").sort(), ["one", "two"]);
+    assert.match((await cli("queue", "send", "narrow", "x")).stderr, /has 2 partitions, not 16/);
+    const conflict = await cli("queue", "receive", "narrow", "--partitions", "2", "--lanes", "3");
+    assert.equal(conflict.code, 2);
+    assert.match(conflict.stderr, /--partitions is 2 but --lanes is 3: .* give only --partitions/);
+    const help = await said("queue", "send", "--help");
+    assert.match(help, /--partitions/);
+    assert.doesNotMatch(help, /lanes/);
   });
 
   test("a message that could not be printed is not acknowledged", async () => {
@@ -251,7 +265,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
       [["task", "submit", "shout", "--after", "one"], 2, /type=id/],
       [["task", "submit", "a//b"], 2, /"a\/\/b" cannot name a task/],
       [["task", "submit", "shout", "--join", "any"], 2, /Allowed choices/],
-      [["queue", "replay", "mail"], 2, /a token or --all/],
+      [["queue", "replay", "mail"], 2, /a message ID or --all/],
       [["schedule", "add", "x", "--task", "shout"], 2, /one of --cron and --every/],
       [["schedule", "add", "x", "--task", "shout", "--cron", "every day"], 2, /every day/],
       [["worker", join(folder, "nothing.mjs")], 2, /nothing\.mjs cannot be loaded/],

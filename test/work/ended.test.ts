@@ -25,5 +25,5 @@ test("a program that does not ask why its handlers get nothing ends with the rea
     timeout: 120_000,
   });
   assert.equal(status, 1, stderr);
-  assert.match(stderr, /queue "mail" has 16 lanes, not 2/);
+  assert.match(stderr, /queue "mail" has 16 partitions, not 2/);
 });

@@ -27,7 +27,7 @@ test("pauses between attempts grow, differ, and have a most", () => {
     fc.property(fc.nat(), fc.integer({ min: 1, max: 40 }), (seed, attempt) => {
       const random = new VirtualRandom(new SeededRandom(seed));
       const whole = Math.min(60_000, 100 * 2 ** (attempt - 1));
-      const [one, other] = [1, 2].map(() => retryDelayMs({ baseMs: 100, mostMs: 60_000 }, attempt, random));
+      const [one, other] = [1, 2].map(() => retryDelayMs({ baseMs: 100, maxMs: 60_000 }, attempt, random));
       assert.ok(one !== undefined && one >= whole / 2 && one <= whole);
       assert.notEqual(one, other);
     }),
@@ -117,7 +117,7 @@ test("a program that takes a queue to have other lanes is told, whether it sends
   const other = join(world).q;
   await world.play(q.queue("mail").sendAll(["a", "b", "c"]));
   const few = other.queue("mail", { lanes: 2 });
-  const error = { code: "MISMATCH", message: /has 16 lanes, not 2/ };
+  const error = { code: "MISMATCH", message: /has 16 partitions, not 2/ };
   await assert.rejects(world.play(few.send("d")), error);
   await assert.rejects(world.play(few.consumer().receive()), error);
   await assert.rejects(world.play(few.process(async () => undefined).ended), error);

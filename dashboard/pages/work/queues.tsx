@@ -66,7 +66,7 @@ function QueueDetails({ name }: { name: string }): ReactNode {
             <Stats>
               <Stat label="Depth" value={formatCount(queue.depth)} hint="not yet acknowledged" />
               <Stat label="In flight" value={formatCount(queue.held)} hint="messages or groups held" />
-              <Stat label="Keyed" value={formatCount(queue.inLines)} hint="in message groups" />
+              <Stat label="Keyed" value={formatCount(queue.grouped)} hint="in message groups" />
               <Stat label="Delayed" value={formatCount(queue.delayed)} hint="scheduled or in backoff" />
               <Stat label="Dead letters" value={formatCount(queue.dead)} tone={queue.dead > 0 ? "bad" : undefined} />
             </Stats>

@@ -50,7 +50,7 @@ test("restored waiters keep their order and expire, and their old sessions canno
       ]),
     }),
   );
-  assert.equal((await world.play(lock.standing())).holder?.label, "holder");
+  assert.equal((await world.play(lock.status())).holder?.label, "holder");
   assert.equal((await world.play(store.keepLeaseAlive(0xb2n))).ttlSeconds, 0);
   assert.equal(await world.play(lock.tryAcquire()), null);
   await world.pass(12_000);

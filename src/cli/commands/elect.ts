@@ -113,7 +113,7 @@ function leaderOutput(name: string, leader: Required<Leader> | null): Output {
 
 async function list(terminal: Terminal, command: Command, name: string): Promise<void> {
   await withQuorate(terminal, command, {}, async ({ q, print }) => {
-    const standing = await q.election(name).standing();
+    const standing = await q.election(name).status();
     print(
       standingOutput(
         name,

@@ -77,7 +77,7 @@ async function list(
 }
 
 async function standing(q: Quorate, name: string): Promise<Stander[]> {
-  const { holder, waiting } = await q.lock(name).standing();
+  const { holder, waiting } = await q.lock(name).status();
   return [
     ...(holder === null ? [] : [{ ...holder, holds: true }]),
     ...waiting.map((contender) => ({ ...contender, holds: false })),
@@ -85,6 +85,6 @@ async function standing(q: Quorate, name: string): Promise<Stander[]> {
 }
 
 async function sides(q: Quorate, name: string): Promise<Stander[]> {
-  const contenders = await q.readWriteLock(name).standing();
+  const contenders = await q.readWriteLock(name).status();
   return contenders.map(({ side, ...contender }) => ({ ...contender, more: { side } }));
 }

@@ -1,9 +1,15 @@
-/** `queue list|stats|send|receive|dead|replay|drop|pause|resume`. */
+/**
+ * `queue list|stats|send|receive|dead|replay|drop|pause|resume`.
+ *
+ * Scripts parse the output, so it keeps the older field names `token` and `inLines`.
+ */
+
 import { setImmediate as turn } from "node:timers/promises";
 import { type Command, Option } from "commander";
 import { bytes } from "../../client/kv/codec.ts";
 import type { MessageQueue, QueueMessage, SentMessage } from "../../client/work/interfaces.ts";
 import type { Delivery } from "../../client/work/queue/delivery.ts";
+import type { QueueOptions } from "../../client/work/queue/queue.ts";
 import type { SendOptions, Sent } from "../../client/work/queue/sender.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteString, byteStringOfText } from "../../shared/wire/byte-string.ts";
@@ -28,7 +34,7 @@ import { allOf, longDuration, safe, tabbed } from "./work-arguments.ts";
 type ByteQueue = MessageQueue<Uint8Array>;
 type ByteMessage = QueueMessage<Uint8Array> & Partial<Pick<Delivery, "id" | "key">>;
 
-const BUILT_IN_OPTIONS = ["lanes", "orderKey", "priority", "id"];
+const BUILT_IN_OPTIONS = ["partitions", "lanes", "orderKey", "priority", "id"];
 
 export function addQueue(program: Command, terminal: Terminal): void {
   const queue = program.command("queue");
@@ -56,19 +62,33 @@ function withQueue(
   name: string,
   run: (queue: ByteQueue, context: LibraryContext<unknown>) => Promise<void>,
 ): Promise<void> {
-  const { lanes } = command.opts<{ readonly lanes?: number }>();
+  const partitions = partitionOptions(command);
   rejectOnBackends(command, terminal, BUILT_IN_OPTIONS);
   return withFeature("queue")(terminal, command, {}, async (context) => {
-    await run(context.q.queue(name, { codec: bytes, ...(lanes === undefined ? {} : { lanes }) }), context);
+    await run(context.q.queue(name, { codec: bytes, ...partitions }), context);
   });
 }
 
-/** What goes into lanes that the queue's programs do not look into is never received. */
-function lanesOption(): Option {
-  return new Option(
-    "--lanes <number>",
-    "number of partitions; must match the queue's other clients (default: 16)",
-  ).argParser(wholeNumber(1));
+function addPartitions(command: Command): void {
+  command
+    .option(
+      "--partitions <number>",
+      "number of partitions; must match the queue's other clients (default: 16)",
+      wholeNumber(1),
+    )
+    .addOption(new Option("--lanes <number>", "older name of --partitions").argParser(wholeNumber(1)).hideHelp());
+}
+
+/** Keeps the name that the user gave, so that the library's range error uses it. */
+function partitionOptions(command: Command): Pick<QueueOptions, "partitions" | "lanes"> {
+  const { partitions, lanes } = command.opts<QueueOptions>();
+  if (partitions === undefined) return lanes === undefined ? {} : { lanes };
+  if (lanes !== undefined && lanes !== partitions) {
+    throw usageError(
+      `--partitions is ${partitions} but --lanes is ${lanes}: --lanes is an older name of the same flag, so give only --partitions`,
+    );
+  }
+  return { partitions };
 }
 
 function addList(queue: Command, terminal: Terminal): void {
@@ -139,9 +159,9 @@ function addSend(queue: Command, terminal: Terminal): void {
     .option("--delay <duration>", "delay before delivery", longDuration(0))
     .option("--id <id>", "deduplication ID: repeats within five minutes are ignored")
     .option("--header <name=value>", "message header; repeatable", pairsOf)
-    .option("--lines", "send each line of standard input as a message")
-    .addOption(lanesOption());
-  example(command, "Send a message and print its token (message ID).", [
+    .option("--lines", "send each line of standard input as a message");
+  addPartitions(command);
+  example(command, "Send a message and print its message ID.", [
     "quorate queue send mail hello",
     "quorate queue send mail --order-key ada --id order-17 < order.json",
     "seq 1000 | quorate queue send numbers --lines",
@@ -167,7 +187,10 @@ function addSend(queue: Command, terminal: Terminal): void {
             ["TOKEN", "DUPLICATE"],
             sent.map(({ token, duplicate = false }) => [token, String(duplicate)]),
           ),
-        json: () => ({ queue: name, sent: sent.map(({ token, duplicate = false }) => ({ token, duplicate })) }),
+        json: () => ({
+          queue: name,
+          sent: sent.map(({ token, duplicate = false }) => ({ token, duplicate })),
+        }),
       });
     });
   });
@@ -188,8 +211,8 @@ function addReceive(queue: Command, terminal: Terminal): void {
     .argument("<name>", "queue name")
     .option("--max <number>", "number of messages to receive", wholeNumber(1), 1)
     .option("--timeout <duration>", "maximum time to wait for each message (default: no limit)", longDuration(0))
-    .option("--follow", "keep receiving until Ctrl-C")
-    .addOption(lanesOption());
+    .option("--follow", "keep receiving until Ctrl-C");
+  addPartitions(command);
   example(
     command,
     "Receive messages, and acknowledge each after printing it. Exits with code 1 if no message arrives within --timeout.",
@@ -261,7 +284,7 @@ function addDead(queue: Command, terminal: Terminal): void {
     .option("--limit <number>", "maximum number to list (default: all)", wholeNumber(1));
   example(
     command,
-    "List dead letters (messages that were rejected or ran out of attempts): token, time, attempts, reason and body.",
+    "List dead letters (messages that were rejected or ran out of attempts): message ID, time, attempts, reason and body.",
     ["quorate queue dead mail -w table"],
   );
   addClientOptions(command).action((name: string, { limit = Number.POSITIVE_INFINITY }: { readonly limit?: number }) =>
@@ -286,22 +309,22 @@ function addReplay(queue: Command, terminal: Terminal): void {
     .command("replay")
     .summary("requeue dead letters")
     .argument("<name>", "queue name")
-    .argument("[token]", "message token, from quorate queue dead")
+    .argument("[message-id]", "message ID, from quorate queue dead")
     .option("--all", "requeue all dead letters");
   example(command, "Move dead letters back to the queue and reset their attempt counts.", [
     "quorate queue replay mail 0c5e7f2c3ba8002k9r7vxq4h1zd",
     "quorate queue replay mail --all",
   ]);
   addClientOptions(command).action(
-    (name: string, token: string | undefined, { all = false }: { readonly all?: boolean }) => {
-      if (all === (token !== undefined)) throw usageError("replay requires either a token or --all");
+    (name: string, messageId: string | undefined, { all = false }: { readonly all?: boolean }) => {
+      if (all === (messageId !== undefined)) throw usageError("replay requires either a message ID or --all");
       return withQueue(terminal, command, name, async (it, { print }) => {
-        const tokens = token === undefined ? [] : [token];
-        if (all) for await (const letter of it.deadLetters.list()) tokens.push(letter.token);
+        const messageIds = messageId === undefined ? [] : [messageId];
+        if (all) for await (const letter of it.deadLetters.list()) messageIds.push(letter.token);
         let count = 0;
-        for (const one of tokens) if (await it.deadLetters.replay(one)) count += 1;
+        for (const one of messageIds) if (await it.deadLetters.replay(one)) count += 1;
         if (!all && count === 0)
-          throw usageError(`dead letter ${JSON.stringify(token)} not found: list them with quorate queue dead`);
+          throw usageError(`dead letter ${JSON.stringify(messageId)} not found: list them with quorate queue dead`);
         print({
           plain: () => `${count} replayed\n`,
           table: () => table(["REPLAYED"], [[String(count)]]),
@@ -317,17 +340,17 @@ function addDrop(queue: Command, terminal: Terminal): void {
     .command("drop")
     .summary("delete a dead letter")
     .argument("<name>", "queue name")
-    .argument("<token>", "message token, from quorate queue dead");
+    .argument("<message-id>", "message ID, from quorate queue dead");
   example(command, "Delete a dead letter permanently.", ["quorate queue drop mail 0c5e7f2c3ba8002k9r7vxq4h1zd"]);
-  addClientOptions(command).action((name: string, token: string) =>
+  addClientOptions(command).action((name: string, messageId: string) =>
     withQueue(terminal, command, name, async (it, { print }) => {
-      if (!(await it.deadLetters.drop(token))) {
-        throw usageError(`dead letter ${JSON.stringify(token)} not found: list them with quorate queue dead`);
+      if (!(await it.deadLetters.drop(messageId))) {
+        throw usageError(`dead letter ${JSON.stringify(messageId)} not found: list them with quorate queue dead`);
       }
       print({
-        plain: () => byteStringOfText(`${token} dropped\n`),
-        table: () => table(["DROPPED"], [[safe(token)]]),
-        json: () => ({ queue: name, dropped: token }),
+        plain: () => byteStringOfText(`${messageId} dropped\n`),
+        table: () => table(["DROPPED"], [[safe(messageId)]]),
+        json: () => ({ queue: name, dropped: messageId }),
       });
     }),
   );

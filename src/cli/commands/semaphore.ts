@@ -56,7 +56,7 @@ export function addSemaphore(program: Command, terminal: Terminal): void {
     }
     if (words.length > 0) throw usageError("--list cannot be used with a command: remove one of them");
     await withQuorate(terminal, command, {}, async ({ q, print }) => {
-      const contenders = await q.semaphore(name, { permits }).standing();
+      const contenders = await q.semaphore(name, { permits }).status();
       print(
         standingOutput(
           name,

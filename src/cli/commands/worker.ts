@@ -3,13 +3,14 @@
  *
  *     load ─▶ start a worker for each type ─▶ (SIGTERM) take no more ─▶ all have ended, or --drain-timeout: to others ─▶ 0
  */
+
 import type { Command } from "commander";
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { TaskHandlers, TaskWork, WorkerModule } from "../../client/api/worker-module.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import type { TaskFailed } from "../../client/work/tasks/events.ts";
 import { toTaskError } from "../../client/work/tasks/task-error.ts";
-import type { TaskWorker } from "../../client/work/tasks/task-worker.ts";
+import type { TaskWorker, TaskWorkerOptions } from "../../client/work/tasks/task-worker.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { formatDuration } from "../duration.ts";
@@ -116,8 +117,8 @@ function startAll(
   handlers: ReadonlyMap<string, TaskWork>,
   concurrency: number | undefined,
 ): ReadonlyMap<string, TaskWorker> {
-  const definitions = [...handlers].map(([type, { handler, capacity, ...options }]) => {
-    const started = { capacity: concurrency ?? capacity ?? 1 };
+  const definitions = [...handlers].map(([type, { handler, concurrency: own, capacity, ...options }]) => {
+    const started = (concurrency === undefined ? { concurrency: own, capacity } : { concurrency }) as TaskWorkerOptions;
     return { type, started, definition: q.tasks.define(type, handler, options) };
   });
   // All or none: a type that cannot be defined is told before any task is taken.

@@ -7,7 +7,7 @@
  *
  * export default {
  *   resize: async (file: string) => `${file}.small`,
- *   report: { handler: (year: number) => `report of ${year}`, capacity: 2, runMs: 60_000 },
+ *   report: { handler: (year: number) => `report of ${year}`, concurrency: 2, runMs: 60_000 },
  * } satisfies WorkerModule;
  * ```
  */

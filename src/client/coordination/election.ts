@@ -138,9 +138,14 @@ export class Election {
   }
 
   /** Returns the leader and the other candidates, in order of succession. */
-  async standing(options?: ReadOptions): Promise<readonly Contender[]> {
-    options = checkOptions("election.standing", options, is.READ);
+  async status(options?: ReadOptions): Promise<readonly Contender[]> {
+    options = checkOptions("election.status", options, is.READ);
     return await this.#line.contenders(options);
+  }
+
+  /** Older name of `status`. */
+  async standing(options?: ReadOptions): Promise<readonly Contender[]> {
+    return await this.status(checkOptions("election.standing", options, is.READ));
   }
 
   /** Yields the current leader and every change of leader or value. Yields null when there is no leader. */

@@ -55,10 +55,13 @@ const MUTEX: Spec<MutexOptions> = { ...IN_SESSION, reentrant: is.boolean, label:
 export class Lock extends Hold {}
 
 /** A lock's holder and its waiters, in queue order. */
-export interface Standing {
+export interface LockStatus {
   readonly holder: Contender | null;
   readonly waiting: readonly Contender[];
 }
+
+/** Older name of `LockStatus`. */
+export type Standing = LockStatus;
 
 /**
  * A fair (first come, first served) distributed lock. No lock can stop a paused holder from resuming after it has lost
@@ -124,9 +127,14 @@ export class Mutex {
   }
 
   /** Returns the current holder and waiters. */
-  async standing(options?: ReadOptions): Promise<Standing> {
-    options = checkOptions("lock.standing", options, is.READ);
+  async status(options?: ReadOptions): Promise<LockStatus> {
+    options = checkOptions("lock.status", options, is.READ);
     const [holder = null, ...waiting] = await this.#entrance.line.contenders(options);
     return { holder, waiting };
+  }
+
+  /** Older name of `status`. */
+  async standing(options?: ReadOptions): Promise<LockStatus> {
+    return await this.status(checkOptions("lock.standing", options, is.READ));
   }
 }

@@ -114,8 +114,8 @@ export class ReadWriteLock {
   }
 
   /** Returns all holders and waiters, in queue order. */
-  async standing(options?: ReadOptions): Promise<readonly SideContender[]> {
-    options = checkOptions("readWriteLock.standing", options, is.READ);
+  async status(options?: ReadOptions): Promise<readonly SideContender[]> {
+    options = checkOptions("readWriteLock.status", options, is.READ);
     const { store, prefix } = this.#line;
     const { key, rangeEnd } = prefixRange(prefix);
     const order = { sortOrder: SortOrder.ascend, sortTarget: SortTarget.create };
@@ -126,5 +126,10 @@ export class ReadWriteLock {
       hasWriter ||= side === "write";
       return { ...contender(kv), side, holds: side === "write" ? index === 0 : !hasWriter };
     });
+  }
+
+  /** Older name of `status`. */
+  async standing(options?: ReadOptions): Promise<readonly SideContender[]> {
+    return await this.status(checkOptions("readWriteLock.standing", options, is.READ));
   }
 }

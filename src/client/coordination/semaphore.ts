@@ -125,8 +125,8 @@ export class Semaphore {
   }
 
   /** Returns all holders and waiters, in queue order. */
-  async standing(options?: ReadOptions): Promise<readonly PermitContender[]> {
-    options = checkOptions("semaphore.standing", options, is.READ);
+  async status(options?: ReadOptions): Promise<readonly PermitContender[]> {
+    options = checkOptions("semaphore.status", options, is.READ);
     const { key, rangeEnd } = prefixRange(this.#line.prefix);
     const order = { sortOrder: SortOrder.ascend, sortTarget: SortTarget.create };
     const { kvs } = await this.#store.range(rangeRequest(key, { rangeEnd, ...order }), options);
@@ -136,6 +136,11 @@ export class Semaphore {
       taken += permits;
       return { ...contender(kv), label: textOf(label), permits, holds: taken <= this.permits };
     });
+  }
+
+  /** Older name of `status`. */
+  async standing(options?: ReadOptions): Promise<readonly PermitContender[]> {
+    return await this.status(checkOptions("semaphore.standing", options, is.READ));
   }
 
   get #store(): Store {

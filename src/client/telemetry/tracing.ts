@@ -16,9 +16,9 @@ import { EMPTY_CONTEXT, guarded, registry, runIn, SCOPE, spanOf, withSpan } from
 /** Headers that may hold a trace context. */
 export type Carrier = Readonly<Record<string, string>>;
 
-/** A queue message has a token, a topic message an offset, and a task an ID. */
+/** A queue message has a message ID, a topic message an offset, and a task an ID. */
 interface Identified {
-  readonly token?: string;
+  readonly messageId?: string;
   readonly offset?: string;
   readonly id?: string | null;
 }
@@ -112,7 +112,7 @@ function extract(base: Context, headers: Carrier | undefined): Context {
 
 function identify(sent: Identified | readonly Identified[]): Attributes {
   if ("length" in sent) return { "messaging.batch.message_count": sent.length };
-  return { "messaging.message.id": sent.token ?? sent.offset ?? sent.id ?? undefined };
+  return { "messaging.message.id": sent.messageId ?? sent.offset ?? sent.id ?? undefined };
 }
 
 function startSpan(

@@ -31,7 +31,9 @@ export interface ReceivedMessage<T = unknown> {
 
 /** A message received from a queue. */
 export interface QueueMessage<T = unknown> extends ReceivedMessage<T> {
-  /** The message ID, as returned by `send`. */
+  /** The message ID, as returned by `send`. Every backend sets it. */
+  readonly messageId?: string;
+  /** Older name of `messageId`. */
   readonly token: string;
   /** When the message was sent, in Unix milliseconds by the sender's clock. */
   readonly sentAt: number;
@@ -85,14 +87,17 @@ export interface MessageProcessorOptions extends MessageConsumerOptions {
 /** Messages that were rejected, could not be decoded, or used up their attempts. */
 export interface DeadLetterQueue<Letter> {
   list(options?: CallOptions): AsyncGenerator<Letter, void, undefined>;
-  /** Redelivers the letter with this `token` or `offset`, with its attempts reset. Returns false if not found. */
+  /** Redelivers the letter with this `messageId` or `offset`, with its attempts reset. Returns false if not found. */
   replay(id: string): Promise<boolean>;
-  /** Deletes the letter with this `token` or `offset`. Returns false if not found. */
+  /** Deletes the letter with this `messageId` or `offset`. Returns false if not found. */
   drop(id: string): Promise<boolean>;
 }
 
 /** A dead letter of a queue. */
 export interface QueueDeadLetter<T> {
+  /** The message ID, which `replay` and `drop` accept. Every backend sets it; spreading and JSON omit it. */
+  readonly messageId?: string;
+  /** Older name of `messageId`. */
   readonly token: string;
   /** Null if the value cannot be decoded. */
   readonly value: T | null;
@@ -111,7 +116,9 @@ export interface MessageSendOptions extends CallOptions {
 
 /** The result of `send` on every backend. */
 export interface SentMessage {
-  /** The message ID. */
+  /** The message ID. Every backend sets it; spreading and JSON omit it. */
+  readonly messageId?: string;
+  /** Older name of `messageId`. */
   readonly token: string;
 }
 

@@ -39,10 +39,10 @@ async function open({ name, group }: DeadLetterSource, context: Context): Promis
   return (await openTopic(name, context)).topic.group(group).deadLetters;
 }
 
-function rowOf(letter: DeadLetter<Uint8Array> | TopicDeadLetter<Uint8Array>): DeadLetterRow {
+function rowOf(letter: Required<DeadLetter<Uint8Array>> | TopicDeadLetter<Uint8Array>): DeadLetterRow {
   const { key, reason, at, attempts, value } = letter;
   return {
-    id: "token" in letter ? letter.token : letter.offset,
+    id: "messageId" in letter ? letter.messageId : letter.offset,
     key,
     reason,
     at,

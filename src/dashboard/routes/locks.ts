@@ -50,15 +50,15 @@ async function claimsOf(kind: LockKind, name: string, context: Context): Promise
   const { q, call } = context;
   switch (kind) {
     case "lock": {
-      const { holder, waiting } = await q.lock(name).standing(call);
+      const { holder, waiting } = await q.lock(name).status(call);
       return holder === null ? [] : firstHolds([holder, ...waiting]);
     }
     case "rw":
-      return (await q.readWriteLock(name).standing(call)).map((claim) => ({ ...claim, detail: claim.side }));
+      return (await q.readWriteLock(name).status(call)).map((claim) => ({ ...claim, detail: claim.side }));
     case "semaphore": {
       const permits = await permitsOf(name, context);
       if (!(permits > 0)) return [];
-      const claims = await q.semaphore(name, { permits }).standing(call);
+      const claims = await q.semaphore(name, { permits }).status(call);
       return claims.map((claim) => ({ ...claim, detail: `${claim.permits} of ${permits} permits` }));
     }
     case "election":
@@ -69,7 +69,7 @@ async function claimsOf(kind: LockKind, name: string, context: Context): Promise
 async function candidatesOf(name: string, { q, call }: Context): Promise<readonly Claim[]> {
   const ranked = await Array.fromAsync(q.kv.range({ prefix: `election/${name}//candidate/` }, call));
   const leader = await q.rankedElection(name).leader(call);
-  if (leader === null && ranked.length === 0) return firstHolds(await q.election(name).standing(call));
+  if (leader === null && ranked.length === 0) return firstHolds(await q.election(name).status(call));
   ranked.sort((a, b) => Number(b.value) - Number(a.value) || a.createRevision - b.createRevision);
   const waiting = ranked.map(({ lease, createRevision, value }) => ({
     holds: false,

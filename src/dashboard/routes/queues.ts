@@ -5,7 +5,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
 import { NAME_FILTER, type NameFilter, pageByName, type Rows } from "./work-lists.ts";
 
-export interface QueueRow extends QueueLength {
+export interface QueueRow extends Required<QueueLength> {
   readonly name: string;
   readonly paused: boolean;
   /** Unacknowledged messages, including delayed ones and those that consumers hold. */
@@ -15,7 +15,8 @@ export interface QueueRow extends QueueLength {
 async function queueRow(name: string, { q, call }: Context): Promise<QueueRow> {
   const queue = q.queue(name);
   const [length, paused] = await Promise.all([queue.length(call), queue.isPaused(call)]);
-  return { ...length, name, paused, depth: length.ready + length.inLines + length.delayed };
+  const { ready, grouped, delayed } = length;
+  return { ...length, grouped, name, paused, depth: ready + grouped + delayed };
 }
 
 export const listQueues: Query<NameFilter, Rows<QueueRow>> = query(NAME_FILTER, async (filter, context) =>

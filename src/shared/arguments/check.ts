@@ -28,6 +28,8 @@ export interface Rule {
   readonly keepsNull?: true;
   /** The option is an object or a function, so a falsy value, as from `condition && value`, leaves it out. */
   readonly ignoresFalsy?: true;
+  /** The option is an older name of this one. See `olderNameOf`. */
+  readonly newName?: string;
 }
 
 /** Key of a spec's advice for options that users expect here but that are set elsewhere, by `stem` of the name. */
@@ -95,6 +97,15 @@ export function ignoringFalsy(inner: Rule): Rule {
   return Object.assign(outer, { ignoresFalsy: true as const });
 }
 
+/**
+ * The rule for an older name of an option: the value is checked by the rule of `newName`, and returned under that name.
+ * List it after `newName` in the spec.
+ */
+export function olderNameOf(newName: string): Rule {
+  const unchecked: Rule = (value) => value;
+  return Object.assign(unchecked, { newName });
+}
+
 /** An object of options inside another one, or as a positional argument. */
 export function nested<Options>(spec: Spec<Options>): Rule {
   return ignoringFalsy(<T>(value: T, call: string, name: string): T => read(value, spec, call, name, `${name}.`) as T);
@@ -135,21 +146,38 @@ export function pick<T extends object>(options: NoInfer<T>, spec: Spec<T>): T {
 }
 
 function read(value: unknown, spec: AnySpec, call: string, name: string, path: string): object {
-  if (!isOptionsObject(value)) throw badValue(value, call, name, `give an object { ${Object.keys(spec).join(", ")} }`);
+  if (!isOptionsObject(value)) throw badValue(value, call, name, `give an object { ${listOptions(spec)} }`);
   // Unknown keys first: a misspelled required option is better reported as misspelled than as missing.
   for (const key in value) {
     if (!Object.hasOwn(spec, key) && !isContext(value)) reportUnknown(value, key, spec, call, path);
   }
   const known: Record<string, unknown> = {};
   for (const key in spec) {
-    const check = spec[key] as Rule;
+    const { newName = key } = spec[key] as Rule;
+    const check = spec[newName] as Rule;
     const given = value[key];
     const isSet = given !== undefined && (given !== null || check.keepsNull);
     if (check.ignoresFalsy && (given === false || given === 0 || given === "") && !spec[STRICT])
       warnConverted(call, path + key, `is ${describe(given)} and is ignored: give undefined to leave it out`);
-    else if (isSet || check.required) known[key] = check(given, call, path + key);
+    else if (isSet || check.required) {
+      const checked = check(given, call, path + key);
+      if (key !== newName && newName in known && known[newName] !== checked) {
+        const remedy = `${path}${key} is an older name of the same option, so give only ${path}${newName}`;
+        throw invalidArgument(
+          `${call}: ${path}${newName} is ${describe(value[newName])} but ${path}${key} is ${describe(given)}: ${remedy}`,
+        );
+      }
+      known[newName] = checked;
+    }
   }
   return known;
+}
+
+/** The options for an error message, without their older names. */
+function listOptions(spec: AnySpec): string {
+  return Object.keys(spec)
+    .filter((key) => spec[key]?.newName === undefined)
+    .join(", ");
 }
 
 function isOptionsObject(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -187,12 +215,15 @@ function reportUnknown(
   }
   const intended = intendedOption(key, names);
   // If the right option is set too, nothing is lost by ignoring this one.
-  if (intended !== undefined && options[intended] === undefined) {
+  const newNameOf = (name: string): string => spec[name]?.newName ?? name;
+  const isGiven = (option: string): boolean =>
+    names.some((name) => newNameOf(name) === newNameOf(option) && options[name] !== undefined);
+  if (intended !== undefined && !isGiven(intended)) {
     const advice = `use ${path}${intended}${intended.endsWith("Ms") ? " (milliseconds)" : ""}`;
     if (!SHARED.has(key) || spec[STRICT]) throw invalidArgument(`${unknown}: ${advice}`);
     warnOnce(`${unknown} is ignored here: ${advice}`);
     return;
   }
-  if (spec[STRICT]) throw invalidArgument(`${unknown}: leave it out; the options are ${names.join(", ")}`);
-  warnOnce(`${unknown} is ignored; the options are ${names.join(", ")}`);
+  if (spec[STRICT]) throw invalidArgument(`${unknown}: leave it out; the options are ${listOptions(spec)}`);
+  warnOnce(`${unknown} is ignored; the options are ${listOptions(spec)}`);
 }

@@ -1,10 +1,10 @@
 /** Calls of a service in every order in which a network may deliver them, and what must have become of each. */
 import assert from "node:assert/strict";
-import type { Passed } from "../../../src/client/transactions/tcc/barrier.ts";
+import type { BarrierResult } from "../../../src/client/transactions/tcc/barrier.ts";
 
 export interface Service {
   /** Adds to the sum, behind its barrier; resolves to the sum then. */
-  call(key: string, by: number): Promise<Passed<number>>;
+  call(key: string, by: number): Promise<BarrierResult<number>>;
   sum(): Promise<number>;
 }
 

@@ -16,7 +16,7 @@ import type { RabbitMqOptions } from "./options.ts";
 
 type Role = "publish" | "consume";
 
-const BACKOFF: RetryPolicy = { baseMs: 50, mostMs: 2_000 };
+const BACKOFF: RetryPolicy = { baseMs: 50, maxMs: 2_000 };
 /** How long closing waits for the broker. */
 const CLOSE_TIMEOUT_MS = 5_000;
 

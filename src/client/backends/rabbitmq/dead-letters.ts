@@ -5,6 +5,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
 import type { Codec } from "../../kv/codec.ts";
 import type { DeadLetterQueue, QueueDeadLetter } from "../../work/interfaces.ts";
+import { withMessageId } from "../../work/result-aliases.ts";
 import { single } from "./batch.ts";
 import type { QueueContext } from "./context.ts";
 import { letterOf, requeuedProperties } from "./properties.ts";
@@ -30,46 +31,46 @@ export class RabbitDeadLetters<T> implements DeadLetterQueue<QueueDeadLetter<T>>
       const { letters, hasMore } = await this.#page(listed, options);
       yield* letters;
       if (!hasMore) return;
-      for (const { token } of letters) listed.add(token);
+      for (const { messageId } of letters) listed.add(messageId);
     }
   }
 
-  replay(token: string): Promise<boolean> {
-    return this.#remove("replay", token);
+  replay(messageId: string): Promise<boolean> {
+    return this.#remove("replay", messageId);
   }
 
-  drop(token: string): Promise<boolean> {
-    return this.#remove("drop", token);
+  drop(messageId: string): Promise<boolean> {
+    return this.#remove("drop", messageId);
   }
 
   async #page(
     listed: ReadonlySet<string>,
     options: CallOptions,
-  ): Promise<{ letters: QueueDeadLetter<T>[]; hasMore: boolean }> {
+  ): Promise<{ letters: Required<QueueDeadLetter<T>>[]; hasMore: boolean }> {
     const { broker, scanner } = this.#context;
     using ctx = broker.callContext(scanner.what, options);
-    const letters: QueueDeadLetter<T>[] = [];
+    const letters: Required<QueueDeadLetter<T>>[] = [];
     let size = 0;
     const hasMore = await scanner.scan(ctx, (raw) => {
-      const letter = letterOf(raw);
-      if (listed.has(letter.token)) return "next";
+      const { messageId, ...letter } = letterOf(raw);
+      if (listed.has(messageId)) return "next";
       const decoded = decodeBody(this.#codec, raw.content);
-      letters.push({ ...letter, value: "value" in decoded ? decoded.value : null });
+      letters.push(withMessageId({ token: messageId, ...letter, value: "value" in decoded ? decoded.value : null }));
       size += LETTER_BYTES + raw.content.length + letter.reason.length;
       return size < PAGE_BYTES ? "next" : "stop";
     });
     return { letters: letters.sort((a, b) => a.at - b.at), hasMore };
   }
 
-  async #remove(action: "replay" | "drop", token: string): Promise<boolean> {
+  async #remove(action: "replay" | "drop", messageId: string): Promise<boolean> {
     const call = `deadLetters.${action}`;
-    is.text(token, call, "token");
+    is.text(messageId, call, "messageId");
     const { broker, scanner, publisher, layout } = this.#context;
     using ctx = broker.callContext(scanner.what);
     let isRemoving = false;
     try {
       return await scanner.scan(ctx, async (raw) => {
-        if (letterOf(raw).token !== token) return "next";
+        if (letterOf(raw).messageId !== messageId) return "next";
         if (action === "replay") {
           const properties = requeuedProperties(raw, 0);
           await publisher.publish(single(layout.toMain, raw.content, properties), ctx);

@@ -6,7 +6,7 @@ import type { QueueMessage } from "../../work/interfaces.ts";
 import { single } from "./batch.ts";
 import type { QueueContext } from "./context.ts";
 import type { Route } from "./layout.ts";
-import { attemptOf, deadProperties, headersOf, requeuedProperties, sentAtOf, tokenOf } from "./properties.ts";
+import { attemptOf, deadProperties, headersOf, messageIdOf, requeuedProperties, sentAtOf } from "./properties.ts";
 import type { Subscription } from "./subscription.ts";
 
 /** A message as the broker delivered it. */
@@ -29,8 +29,12 @@ export class RabbitMessage<T> extends BrokerMessage<T> implements QueueMessage<T
     return this.#delivered;
   }
 
+  get messageId(): string {
+    return messageIdOf(this.#delivered.raw);
+  }
+
   get token(): string {
-    return tokenOf(this.#delivered.raw);
+    return this.messageId;
   }
 
   get sentAt(): number {
@@ -43,7 +47,7 @@ export class RabbitMessage<T> extends BrokerMessage<T> implements QueueMessage<T
   }
 
   protected get what(): string {
-    return `the message ${this.token}`;
+    return `the message ${this.messageId}`;
   }
 
   protected settle(how: Settlement): Promise<void> | void {
@@ -86,5 +90,5 @@ export async function move(delivered: Delivered, route: Route, properties: Optio
       return subscription.reject(raw, requeue);
     }
   }
-  throw fenced(`the message ${tokenOf(raw)}`);
+  throw fenced(`the message ${messageIdOf(raw)}`);
 }

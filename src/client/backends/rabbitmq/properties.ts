@@ -65,7 +65,7 @@ export function headersOf(raw: Message): Record<string, string> {
   return decodeHeaders(Object.entries(raw.properties.headers ?? {}), (name) => RESERVED.test(name));
 }
 
-export function tokenOf(raw: Message): string {
+export function messageIdOf(raw: Message): string {
   return (raw.properties.messageId as string | undefined) || digest(raw);
 }
 
@@ -84,16 +84,16 @@ export function wasInterrupted(raw: Message): boolean {
   return raw.fields.redelivered || raw.properties.headers?.[INTERRUPTED] === true;
 }
 
-export function letterOf(raw: Message): Omit<QueueDeadLetter<never>, "value"> {
-  const { headers = {}, messageId } = raw.properties;
+export function letterOf(raw: Message): Omit<Required<QueueDeadLetter<never>>, "token" | "value"> {
+  const { headers = {}, messageId: given } = raw.properties;
   const death = headers["x-death"]?.[0];
   const reason: unknown = headers[REASON];
   const attempts = numberIn(raw, ATTEMPTS) ?? 0;
   // Other clients may give different messages the same ID.
-  const token = messageId && !(SENT_AT in headers) ? `${messageId}.${digest(raw)}` : tokenOf(raw);
-  if (typeof reason === "string") return { token, reason, attempts, at: numberIn(raw, DEAD_AT) ?? 0 };
+  const messageId = given && !(SENT_AT in headers) ? `${given}.${digest(raw)}` : messageIdOf(raw);
+  if (typeof reason === "string") return { messageId, reason, attempts, at: numberIn(raw, DEAD_AT) ?? 0 };
   const at = (death?.time?.value ?? 0) * 1_000;
-  return { token, reason: `dead-lettered by RabbitMQ: ${death?.reason ?? "unknown"}`, attempts: attempts + 1, at };
+  return { messageId, reason: `dead-lettered by RabbitMQ: ${death?.reason ?? "unknown"}`, attempts: attempts + 1, at };
 }
 
 function digest(raw: Message): string {

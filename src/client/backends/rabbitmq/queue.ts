@@ -22,6 +22,7 @@ import type {
   QueueMessage,
   SentMessage,
 } from "../../work/interfaces.ts";
+import { withMessageId } from "../../work/result-aliases.ts";
 import { type Bodies, encodeInParts } from "./batch.ts";
 import { RABBITMQ_CAPABILITIES } from "./capabilities.ts";
 import { RabbitConsumer } from "./consumer.ts";
@@ -60,11 +61,11 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
       return await traceSend(this.#destination, options, (traced) => this.send(value, traced));
     }
     using ctx = broker.callContext(what, options);
-    const token = randomUUID();
-    const send = this.#sending(call, options, ctx, () => token);
+    const messageId = randomUUID();
+    const send = this.#sending(call, options, ctx, () => messageId);
     const body = encodeBody(this.#codec, value, call, broker.maxMessageBytes);
     await send({ indexes: [0], body: () => body });
-    return { token };
+    return withMessageId({ token: messageId });
   }
 
   async sendAll(values: readonly In[], options?: MessageSendOptions): Promise<readonly SentMessage[]> {
@@ -77,8 +78,8 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     }
     using ctx = broker.callContext(what, options);
     const prefix = `${randomUUID()}-`;
-    const tokenAt = (index: number): string => prefix + index;
-    const send = this.#sending(call, options, ctx, tokenAt);
+    const messageIdAt = (index: number): string => prefix + index;
+    const send = this.#sending(call, options, ctx, messageIdAt);
     const { length } = values;
     const remaining = encodeInParts(values, (value) =>
       encodeBody(this.#codec, value, call, broker.maxMessageBytes),
@@ -96,7 +97,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     };
     await Promise.all(Array.from({ length: BATCHES_IN_FLIGHT }, sendRemaining));
     if (failures.length > 0) throw failures[0];
-    return Array.from({ length }, (_, index) => ({ token: tokenAt(index) }));
+    return Array.from({ length }, (_, index) => withMessageId({ token: messageIdAt(index) }));
   }
 
   consumer(options?: MessageConsumerOptions): RabbitConsumer<Out> {
@@ -135,7 +136,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     call: string,
     options: MessageSendOptions,
     ctx: OperationContext,
-    tokenAt: (index: number) => string,
+    messageIdAt: (index: number) => string,
   ): (bodies: Bodies) => Promise<void> {
     observeDepth(this.#context.broker, this.#destination, this);
     const { layout, sender } = this.#context;
@@ -144,7 +145,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     const waitsForCapacity = options.timeoutMs !== undefined || options.signal !== undefined;
     return ({ indexes, body }) =>
       sender.send(
-        { indexes, body, route, properties: (index) => newProperties(tokenAt(index), headers) },
+        { indexes, body, route, properties: (index) => newProperties(messageIdAt(index), headers) },
         this.#maxLength,
         waitsForCapacity,
         ctx,

@@ -17,7 +17,7 @@ import {
   tryOnceIfZeroTimeout,
 } from "../../context/operation-context.ts";
 import { BALANCER, type BalancerOptions, balancer } from "../../placement/balance/balancer.ts";
-import type { Balancer, Picked } from "../../placement/balance/policy.ts";
+import type { Balancer, PickResult } from "../../placement/balance/policy.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
 import { closed, noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
@@ -113,7 +113,7 @@ export class Caller implements AsyncDisposable {
    * afterwards.
    * @throws QuorateError `NO_INSTANCE` if none is available in time
    */
-  async pick(options: Omit<ServiceCallOptions, "idempotent" | "attempts"> = {}): Promise<Picked<Instance>> {
+  async pick(options: Omit<ServiceCallOptions, "idempotent" | "attempts"> = {}): Promise<PickResult<Instance>> {
     options = checkOptions("caller.pick", options, SERVICE_CALL);
     using ctx = this.#context(tryOnceIfZeroTimeout(options));
     return await this.#pick(ctx, options.key, new Set());
@@ -185,7 +185,7 @@ export class Caller implements AsyncDisposable {
     ctx: OperationContext,
     key: PlacementKey | undefined,
     tried: ReadonlySet<string>,
-  ): Promise<Picked<Instance>> {
+  ): Promise<PickResult<Instance>> {
     for (;;) {
       if (this.#error !== null) throw this.#error;
       ctx.throwIfDone();

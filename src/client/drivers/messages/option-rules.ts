@@ -24,7 +24,7 @@ export const BROKER_QUEUE: Spec<MessageQueueOptions & { codec: unknown }> = {
   maxLength: is.countLimit,
   attempts: is.countLimit,
   [STRICT]: true,
-  [MISPLACED]: { dedupe: NO_DEDUPLICATION, lanes: BUILT_IN_ONLY },
+  [MISPLACED]: { dedupe: NO_DEDUPLICATION, partitions: BUILT_IN_ONLY, lanes: BUILT_IN_ONLY },
 };
 
 export const BROKER_SEND: Spec<MessageSendOptions> = {

@@ -3,7 +3,7 @@ import { describe, test } from "node:test";
 import fc from "fast-check";
 import type { PlacementNode } from "../placement.ts";
 import { type BalancerOptions, balancer, type PolicyName } from "./balancer.ts";
-import type { Balancer, Picked } from "./policy.ts";
+import type { Balancer, PickResult } from "./policy.ts";
 
 const POLICIES: readonly PolicyName[] = ["roundRobin", "smoothWeighted", "leastLoaded", "peakEwma", "consistentHash"];
 const named = (...ids: string[]): PlacementNode[] => ids.map((id) => ({ id }));
@@ -14,7 +14,7 @@ function made(instances: readonly PlacementNode[], options: BalancerOptions): Ba
   return made;
 }
 
-function taken(picked: Picked<PlacementNode> | null): Picked<PlacementNode> {
+function taken(picked: PickResult<PlacementNode> | null): PickResult<PlacementNode> {
   assert(picked !== null);
   return picked;
 }
@@ -119,7 +119,7 @@ describe("least loaded", () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 9 }), { maxLength: 60 }), (steps) => {
         const calls = made(named("a", "b", "c"), { policy: "leastLoaded" });
-        const open: Picked<PlacementNode>[] = [];
+        const open: PickResult<PlacementNode>[] = [];
         const under = (id: string): number => open.filter(({ instance }) => instance.id === id).length;
         steps.forEach((step, now) => {
           if (step < 3 && open.length > 0) {

@@ -11,7 +11,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { type PlacementNode, validZone } from "../placement.ts";
 import { consistentHash } from "./consistent-hash.ts";
 import { leastLoaded } from "./least-loaded.ts";
-import { OUTLIERS } from "./outliers.ts";
+import { outlierOptions } from "./outliers.ts";
 import { peakEwma } from "./peak-ewma.ts";
 import type { Balancer, Policy } from "./policy.ts";
 import { Pool, type PoolOptions } from "./pool.ts";
@@ -34,7 +34,7 @@ export const BALANCER: Spec<BalancerOptions> = {
   policy: is.oneOf("roundRobin", "smoothWeighted", "leastLoaded", "peakEwma", "consistentHash"),
   seed: is.numeric("a finite number", Number.isFinite),
   zone: validZone,
-  outliers: nested(OUTLIERS),
+  outliers: outlierOptions,
   slowStart: nested(SLOW_START),
 };
 

@@ -1,4 +1,4 @@
-import { type Spec } from "../../../shared/arguments/check.ts";
+import { ignoringFalsy, nested, olderNameOf, type Rule } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { refuse } from "../placement.ts";
 
@@ -9,17 +9,32 @@ export interface OutlierOptions {
   /** Ejection time, multiplied by the number of recent ejections. Default 10,000 ms. */
   readonly baseMs?: number;
   /** Maximum ejection time. Default 300,000 ms. */
+  readonly maxMs?: number;
+  /** Older name of `maxMs`. */
   readonly mostMs?: number;
   /** Maximum fraction of instances ejected at once; the count is rounded down. Default 0.5. */
   readonly mostPart?: number;
 }
 
-export const OUTLIERS: Spec<OutlierOptions> = {
+const BASE_MS = 10_000;
+const MAX_MS = 300_000;
+
+const OUTLIERS = nested<OutlierOptions>({
   failures: is.integer(1),
   baseMs: is.positiveLimit,
-  mostMs: is.positiveLimit,
+  maxMs: is.positiveLimit,
+  mostMs: olderNameOf("maxMs"),
   mostPart: is.number(0, 1),
-};
+});
+
+/** Also checks `maxMs` against `baseMs`, here where the error can still use the caller's name for it. */
+export const outlierOptions: Rule = ignoringFalsy((value, call, name) => {
+  const options = OUTLIERS(value, call, name);
+  const { baseMs = BASE_MS, maxMs = MAX_MS } = options as OutlierOptions;
+  const given = (value as OutlierOptions).mostMs === undefined ? "maxMs" : "mostMs";
+  if (maxMs < baseMs) refuse(`outliers.${given} is ${maxMs}: it must be at least baseMs (${baseMs})`);
+  return options;
+});
 
 interface Record {
   failures: number;
@@ -30,12 +45,11 @@ interface Record {
 
 /** Instances that fail where others do not: they get no calls for a while. */
 export class Outliers<Slot> {
-  readonly #options: Required<OutlierOptions>;
+  readonly #options: Required<Omit<OutlierOptions, "mostMs">>;
   readonly #records = new Map<Slot, Record>();
 
-  constructor({ failures = 5, baseMs = 10_000, mostMs = 300_000, mostPart = 0.5 }: OutlierOptions) {
-    if (!(mostMs >= baseMs)) refuse(`outliers.mostMs is ${mostMs}: it must be at least baseMs (${baseMs})`);
-    this.#options = { failures, baseMs, mostMs, mostPart };
+  constructor({ failures = 5, baseMs = BASE_MS, maxMs = MAX_MS, mostPart = 0.5 }: OutlierOptions) {
+    this.#options = { failures, baseMs, maxMs, mostPart };
   }
 
   isBarred(slot: Slot, now: number): boolean {
@@ -54,11 +68,11 @@ export class Outliers<Slot> {
       return;
     }
     record.failures++;
-    const { failures, baseMs, mostMs, mostPart } = this.#options;
+    const { failures, baseMs, maxMs, mostPart } = this.#options;
     if (record.failures < failures || this.#barred(now) + 1 > Math.floor(mostPart * total)) return;
     record.failures = 0;
     record.times++;
-    record.barredUntil = now + Math.min(mostMs, baseMs * record.times);
+    record.barredUntil = now + Math.min(maxMs, baseMs * record.times);
   }
 
   gone(slot: Slot): void {

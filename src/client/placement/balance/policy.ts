@@ -2,7 +2,7 @@
 import type { PlacementKey, PlacementNode } from "../placement.ts";
 
 /** The argument of `Balancer.pick`. */
-export interface Ask<T extends PlacementNode = PlacementNode> {
+export interface PickRequest<T extends PlacementNode = PlacementNode> {
   /** The current time in ms, from a monotonic clock. */
   readonly now: number;
   /** With the `consistentHash` policy, calls with the same key go to the same instance. */
@@ -12,18 +12,24 @@ export interface Ask<T extends PlacementNode = PlacementNode> {
 }
 
 /** The instance chosen for a call. */
-export interface Picked<T extends PlacementNode> {
+export interface PickResult<T extends PlacementNode> {
   readonly instance: T;
   /** Reports the outcome. You must call this when the call finishes; repeated reports are ignored. */
   ended(outcome: { readonly now: number; readonly ok: boolean }): void;
 }
+
+/** Older name of `PickRequest`. */
+export type Ask<T extends PlacementNode = PlacementNode> = PickRequest<T>;
+
+/** Older name of `PickResult`. */
+export type Picked<T extends PlacementNode> = PickResult<T>;
 
 /** A load balancer that distributes calls over instances and adapts to their outcomes. */
 export interface Balancer<T extends PlacementNode> {
   /** Replaces the list of instances, keeping the statistics of those that remain. */
   update(instances: readonly T[], now: number): void;
   /** Chooses an instance. Returns null if there are none or all are excluded. */
-  pick(ask: Ask<T>): Picked<T> | null;
+  pick(request: PickRequest<T>): PickResult<T> | null;
 }
 
 /** What a policy sees of an instance. */
@@ -38,7 +44,7 @@ export interface Slot<T extends PlacementNode> {
 
 export interface Policy<T extends PlacementNode> {
   /** @param open not empty, in the order of ids */
-  choose(open: readonly Slot<T>[], ask: Ask<T>): Slot<T>;
+  choose(open: readonly Slot<T>[], request: PickRequest<T>): Slot<T>;
   /** A call took so long, from pick to end. */
   ended?(slot: Slot<T>, call: { readonly now: number; readonly tookMs: number; readonly ok: boolean }): void;
   gone?(slot: Slot<T>): void;

@@ -2,7 +2,7 @@ import { checkOptions, required, type Spec } from "../../../shared/arguments/che
 import * as is from "../../../shared/arguments/rules.ts";
 import { checkNodes, inOrder, type PlacementNode, weightOf } from "../placement.ts";
 import { type OutlierOptions, Outliers } from "./outliers.ts";
-import type { Ask, Balancer, Picked, Policy, Slot } from "./policy.ts";
+import type { Balancer, PickRequest, PickResult, Policy, Slot } from "./policy.ts";
 import { SlowStart, type SlowStartOptions } from "./slow-start.ts";
 
 /** The own zone is left when less than this part of its instances is open: the rest could not bear all calls. */
@@ -20,7 +20,7 @@ export interface PoolOptions {
 
 const time = is.numeric("the current time in milliseconds", Number.isFinite);
 
-const ASK: Spec<Ask> = { now: required(time), key: is.textOrBytes, isExcluded: is.callback };
+const PICK_REQUEST: Spec<PickRequest> = { now: required(time), key: is.textOrBytes, isExcluded: is.callback };
 
 /** The instances of one service, as one caller sees them. */
 export class Pool<T extends PlacementNode> implements Balancer<T> {
@@ -62,8 +62,8 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     }
   }
 
-  pick(ask: Ask<T>): Picked<T> | null {
-    ask = checkOptions("balancer.pick", ask, ASK);
+  pick(ask: PickRequest<T>): PickResult<T> | null {
+    ask = checkOptions("balancer.pick", ask, PICK_REQUEST);
     const { now, isExcluded } = ask;
     const all = isExcluded === undefined ? this.#slots : this.#slots.filter(({ instance }) => !isExcluded(instance));
     if (all.length === 0) return null;

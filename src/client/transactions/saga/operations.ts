@@ -1,4 +1,4 @@
-/** What operators do with sagas: see them, and help those that are stuck. Each deed leaves an audit entry in the record. */
+/** What operators do with sagas: see them, and help those that are stuck. Each action leaves an audit entry in the record. */
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
@@ -34,12 +34,15 @@ const FILTER: Spec<SagaFilter> = {
 };
 
 /** The author of an operator action and the reason for it, recorded in the saga's audit log. */
-export interface SagaDeed extends CallOptions {
+export interface SagaAuditInfo extends CallOptions {
   readonly by: string;
   readonly reason: string;
 }
 
-const AUDIT: Spec<SagaDeed> = { ...is.CALL, by: required(is.nonEmptyText), reason: required(is.nonEmptyText) };
+/** Older name of `SagaAuditInfo`. */
+export type SagaDeed = SagaAuditInfo;
+
+const AUDIT: Spec<SagaAuditInfo> = { ...is.CALL, by: required(is.nonEmptyText), reason: required(is.nonEmptyText) };
 
 const PAGE = 50;
 
@@ -82,9 +85,9 @@ export class SagaOperations<Outputs> {
    * Retries the failed steps or compensations of a stuck saga, with their attempts reset. Fix the cause first.
    * @throws QuorateError `SAGA_UNKNOWN`, `NOT_STUCK`
    */
-  async retry(id: string, deed: SagaDeed): Promise<void> {
-    deed = checkOptions("operations.retry", deed, AUDIT);
-    return await this.#help(id, deed, (record) => {
+  async retry(id: string, audit: SagaAuditInfo): Promise<void> {
+    audit = checkOptions("operations.retry", audit, AUDIT);
+    return await this.#help(id, audit, (record) => {
       const failed = Object.entries(record.steps).filter(([, step]) => hasFailed(record, step));
       const steps = failed.map(([name, { undo: _u, undoAttempts: _a, ...step }]) => [
         name,
@@ -102,10 +105,10 @@ export class SagaOperations<Outputs> {
    * @param options audit information and, for a step after the pivot, the `output` that later steps receive
    * @throws QuorateError `SAGA_UNKNOWN`, `NOT_STUCK`, `INVALID_ARGUMENT` if that step did not fail
    */
-  async skip(id: string, step: string, options: SagaDeed & { readonly output?: unknown }): Promise<void> {
+  async skip(id: string, step: string, options: SagaAuditInfo & { readonly output?: unknown }): Promise<void> {
     is.text(step, "operations.skip", "step");
-    const { output = null, ...deed } = checkOptions("operations.skip", options, { ...AUDIT, output: jsonValue });
-    return await this.#help(id, deed, (record) => {
+    const { output = null, ...audit } = checkOptions("operations.skip", options, { ...AUDIT, output: jsonValue });
+    return await this.#help(id, audit, (record) => {
       const found = record.steps[step];
       if (found === undefined || !hasFailed(record, found)) {
         const failed = Object.keys(record.steps).filter((name) => hasFailed(record, record.steps[name]));
@@ -123,7 +126,7 @@ export class SagaOperations<Outputs> {
 
   async #help(
     id: string,
-    { by, reason, ...options }: SagaDeed,
+    { by, reason, ...options }: SagaAuditInfo,
     change: (record: SagaRecord) => { record: SagaRecord; audit: Pick<SagaAudit, "did" | "step"> },
   ): Promise<void> {
     const { store } = this.#ledger;

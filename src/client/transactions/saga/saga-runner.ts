@@ -30,7 +30,7 @@ export interface CrewParts extends RunParts {
   readonly ledger: Ledger;
   readonly keys: SagaKeys;
   /** How many at once; those beyond wait, or are other processes'. */
-  readonly capacity: number;
+  readonly concurrency: number;
 }
 
 export class Crew {
@@ -100,7 +100,7 @@ export class Crew {
   }
 
   get #isFull(): boolean {
-    return this.#running.size + this.#claiming.size >= this.#parts.capacity;
+    return this.#running.size + this.#claiming.size >= this.#parts.concurrency;
   }
 
   async #follow(): Promise<void> {

@@ -20,7 +20,7 @@
  *     handle.ts, operations.ts                                 seen from elsewhere; what operators do
  */
 
-import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
+import { checkOptions, invalidArgument, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
 import { stringifyExact } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
@@ -45,13 +45,16 @@ export interface SagaOptions {
   /** How long a finished saga is retained, in ms; default one day. Stuck sagas do not expire. */
   readonly keepMs?: number;
   /** Maximum number of sagas that this process runs concurrently; default 100. */
+  readonly concurrency?: number;
+  /** Older name of `concurrency`. */
   readonly capacity?: number;
 }
 
 const SAGA: Spec<SagaOptions> = {
   timeoutMs: is.orInfinity(is.timerDuration),
   keepMs: period,
-  capacity: is.positiveLimit,
+  concurrency: is.positiveLimit,
+  capacity: olderNameOf("concurrency"),
 };
 
 /** Options of `SagaType.start`. */
@@ -65,7 +68,7 @@ const START: Spec<StartSagaOptions> = { ...is.CALL, id: identifier };
 /** A lease must not end while a write that hangs on it is under way. */
 const KEPT_MARGIN_MS = 60_000;
 const DAY_MS = 86_400_000;
-const CAPACITY = 100;
+const CONCURRENCY = 100;
 /** Of a saga's input, as JSON. */
 const MOST_INPUT = MOST_RECORD / 2;
 
@@ -161,7 +164,7 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
     name: string,
     kind: string,
     plan: SagaPlan<Input, Outputs>,
-    { timeoutMs = Number.POSITIVE_INFINITY, keepMs = DAY_MS, capacity = CAPACITY }: SagaOptions,
+    { timeoutMs = Number.POSITIVE_INFINITY, keepMs = DAY_MS, concurrency = CONCURRENCY }: SagaOptions,
   ) {
     super(parts, name, kind);
     if (plan.stages.length === 0) throw invalidArgument(`the saga ${name} has no steps: add at least one`);
@@ -173,7 +176,7 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
       kept: sharedLeases(parts.store, this.keys.live, keepMs, KEPT_MARGIN_MS),
       path: `${kind}/${encodeURIComponent(name)}`,
       timeoutMs,
-      capacity,
+      concurrency,
     });
   }
 

@@ -28,10 +28,13 @@ import { sha256 } from "../sha256.ts";
  * - `done`: the work ran now; `duplicate`: it ran earlier, and the stored result is returned
  * - `empty`: there was nothing to compensate, and the original call will be rejected if it arrives later
  */
-export type Passed<T> =
+export type BarrierResult<T> =
   | { readonly did: "done"; readonly result: T }
   | { readonly did: "duplicate"; readonly result: T }
   | { readonly did: "empty" };
+
+/** Older name of `BarrierResult`. */
+export type Passed<T> = BarrierResult<T>;
 
 /**
  * An idempotency barrier: each saga or TCC call to a service takes effect at most once, and in the correct order.
@@ -44,7 +47,7 @@ export interface CallBarrier<Tx> {
    * @param key the step's `context.key`, as sent to the service
    * @throws QuorateError `STEP_REFUSED` if the call was cancelled before it arrived
    */
-  once<T>(key: string, work: (tx: Tx) => Promise<T> | T): Promise<Passed<T>>;
+  once<T>(key: string, work: (tx: Tx) => Promise<T> | T): Promise<BarrierResult<T>>;
 }
 
 /** What a call does, by the last part of its key. */

@@ -9,7 +9,7 @@ import { stringifyResult } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { partiallyCommitted } from "../errors.ts";
 import { sha256 } from "../sha256.ts";
-import { brokenRow, type CallBarrier, cancelledBefore, type Passed, partsOfKey } from "./barrier.ts";
+import { type BarrierResult, brokenRow, type CallBarrier, cancelledBefore, partsOfKey } from "./barrier.ts";
 
 /** The result of an SQL statement. */
 export interface SqlOutcome {
@@ -93,13 +93,13 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
       olderThanMs = is.duration(olderThanMs, "barrier.sweep", "olderThanMs");
       return await transaction((tx) => change(tx, statements.sweep, [Math.floor(now() - olderThanMs)]));
     },
-    async once<T>(key: string, work: (tx: Tx) => Promise<T> | T): Promise<Passed<T>> {
+    async once<T>(key: string, work: (tx: Tx) => Promise<T> | T): Promise<BarrierResult<T>> {
       is.callback(work, "barrier.once", "work");
       const parts = await partsOfKey(is.text(key, "barrier.once", "key"));
       const { operation, undoes } = parts;
       const branch = dialect === "mariadb" ? await asciiBranch(parts.branch) : parts.branch;
       const at = Math.floor(now());
-      return await transaction(async (tx): Promise<Passed<T>> => {
+      return await transaction(async (tx): Promise<BarrierResult<T>> => {
         const insert = async (which: string): Promise<boolean> =>
           (await change(tx, statements.insert, [branch, which, operation, at])) === 1;
         // The undone operation's row first: who does both waits here for the other.

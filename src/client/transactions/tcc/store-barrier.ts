@@ -16,7 +16,7 @@ import type { Kv } from "../../kv/kv.ts";
 import { keyPart, namePrefix } from "../../kv/names.ts";
 import { TRANSACTION, type Transaction, type TransactionOptions } from "../../kv/transaction.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
-import { brokenRow, type CallBarrier, cancelledBefore, type Passed, partsOfKey } from "./barrier.ts";
+import { type BarrierResult, brokenRow, type CallBarrier, cancelledBefore, partsOfKey } from "./barrier.ts";
 
 /** Options of `storeBarrier`. */
 export interface StoreBarrierOptions {
@@ -31,7 +31,7 @@ export interface StoreBarrier extends CallBarrier<Transaction<Encoded, string>> 
     key: string,
     work: (tx: Transaction<Encoded, string>) => Promise<T> | T,
     options?: TransactionOptions,
-  ): Promise<Passed<T>>;
+  ): Promise<BarrierResult<T>>;
 }
 
 interface Row {
@@ -72,14 +72,14 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
       key: string,
       work: (tx: Transaction<Encoded, string>) => Promise<T> | T,
       options: TransactionOptions = {},
-    ): Promise<Passed<T>> {
+    ): Promise<BarrierResult<T>> {
       is.callback(work, "barrier.once", "work");
       options = checkOptions("barrier.once", options, TRANSACTION);
       const parts = await partsOfKey(key);
       const { branch, operation, undoes } = parts;
       const rowOf = (which: string): Uint8Array => bytesOf(`${prefix}${keyPart(branch, "a branch")}/${which}`);
       using ctx = new OperationContext(store.clock, options);
-      const pass = async (tx: Transaction<Encoded, string>, lease: LeaseId): Promise<Passed<T>> => {
+      const pass = async (tx: Transaction<Encoded, string>, lease: LeaseId): Promise<BarrierResult<T>> => {
         const read = async (which: string): Promise<Row | null> => {
           const entry = await tx.get(rowOf(which));
           if (entry === null) return null;
@@ -100,7 +100,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         put(operation, { by: operation, result: text === undefined ? undefined : JSON.parse(text) });
         return { did: "done", result };
       };
-      const attempt = async (): Promise<Passed<T>> => {
+      const attempt = async (): Promise<BarrierResult<T>> => {
         const lease = await kept.lease(ctx);
         return await kv.transaction((tx) => pass(tx, lease), options);
       };

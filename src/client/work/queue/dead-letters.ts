@@ -14,15 +14,19 @@ import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { Combiner } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
+import { withMessageId } from "../result-aliases.ts";
 import { decodeStored, encodeStored } from "./envelope.ts";
 import { type Layout, tokenOf } from "./layout.ts";
 import { inTheWay, isCrowded } from "./promotion.ts";
 import { entryOf, residueOps } from "./sender.ts";
 
-const messageId: Rule = is.matching(/^[ -~]*$/, "the token of a dead letter from list()");
+const letterId: Rule = is.matching(/^[ -~]*$/, "the messageId of a dead letter from list()");
 
 /** A message that was rejected, could not be decoded, or used up its attempts. */
 export interface DeadLetter<T> {
+  /** The message ID, which `replay` and `drop` accept. Not enumerable, so spreading and JSON omit it. */
+  readonly messageId?: string;
+  /** Older name of `messageId`. */
   readonly token: string;
   readonly value: T | null;
   readonly reason: string;
@@ -46,9 +50,11 @@ export class DeadLetters<T> {
     this.#decode = decode;
   }
 
-  /** Yields the dead letters, or those after the token `after`, oldest first. `value` is null if it cannot be decoded. */
-  async *list(given: ReadOptions & { readonly after?: string } = {}): AsyncGenerator<DeadLetter<T>, void, undefined> {
-    const { after = "", ...options } = checkOptions("deadLetters.list", given, { ...is.READ, after: messageId });
+  /** Yields the dead letters, or those after the message ID `after`, oldest first. `value` is null if it cannot be decoded. */
+  async *list(
+    given: ReadOptions & { readonly after?: string } = {},
+  ): AsyncGenerator<Required<DeadLetter<T>>, void, undefined> {
+    const { after = "", ...options } = checkOptions("deadLetters.list", given, { ...is.READ, after: letterId });
     const { store } = this.#sessions;
     const { allDead } = this.#layout;
     const range = { ...prefixRange(allDead), key: `${allDead}${after}\0` };
@@ -64,10 +70,10 @@ export class DeadLetters<T> {
   }
 
   /** Requeues a dead letter with its attempts reset, after other messages with its key. Returns false if not found. */
-  async replay(token: string): Promise<boolean> {
-    messageId(token, "deadLetters.replay", "token");
+  async replay(messageId: string): Promise<boolean> {
+    letterId(messageId, "deadLetters.replay", "messageId");
     const { store } = this.#sessions;
-    const key = this.#layout.dead(token);
+    const key = this.#layout.dead(messageId);
     using ctx = clusterContext(store);
     const combiner = new Combiner(store, await this.#sessions.current(ctx.callOptions()), this.#layout.writers, 1);
     const orderedIds = new OrderedIds(store);
@@ -77,7 +83,7 @@ export class DeadLetters<T> {
       const { envelope, payload } = decodeStored(kv.key, kv.value);
       const { dead: _, ...alive } = envelope;
       const part = alive.k === undefined ? null : keyPart(alive.k, "a message's key");
-      const entry = entryOf(this.#layout, alive, part, orderedIds.next(), token, 0);
+      const entry = entryOf(this.#layout, alive, part, orderedIds.next(), messageId, 0);
       const stepped = await combiner.add(
         {
           request: {
@@ -95,10 +101,10 @@ export class DeadLetters<T> {
   }
 
   /** Deletes a dead letter. Returns false if it was not found. */
-  async drop(token: string): Promise<boolean> {
-    messageId(token, "deadLetters.drop", "token");
+  async drop(messageId: string): Promise<boolean> {
+    letterId(messageId, "deadLetters.drop", "messageId");
     const { store } = this.#sessions;
-    const key = this.#layout.dead(token);
+    const key = this.#layout.dead(messageId);
     const kv = (await store.range(rangeRequest(key))).kvs[0];
     if (kv === undefined) return false;
     using ctx = clusterContext(store);
@@ -108,7 +114,7 @@ export class DeadLetters<T> {
       {
         request: {
           compare: [isCreatedAt(key, kv.createRevision)],
-          success: [deleteOp(key), ...residueOps(this.#layout, envelope, token)],
+          success: [deleteOp(key), ...residueOps(this.#layout, envelope, messageId)],
           failure: [],
         },
       },
@@ -120,17 +126,20 @@ export class DeadLetters<T> {
   readonly #read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>
     (await this.#sessions.store.range(request)).kvs;
 
-  async #letter(kv: KeyValue): Promise<DeadLetter<T>> {
-    const token = tokenOf(kv.key);
+  async #letter(kv: KeyValue): Promise<Required<DeadLetter<T>>> {
+    const messageId = tokenOf(kv.key);
     const { envelope, payload } = decodeStored(kv.key, kv.value);
     const { dead = { reason: "", at: 0, attempts: 0 }, c: chunks = 0 } = envelope;
     let value: T | null;
     try {
-      value = this.#decode(chunks === 0 ? payload : await readChunks(this.#read, this.#layout.chunks(token), chunks));
+      value = this.#decode(
+        chunks === 0 ? payload : await readChunks(this.#read, this.#layout.chunks(messageId), chunks),
+      );
     } catch {
       value = null;
     }
     const { reason, attempts } = dead;
-    return { token, value, reason, at: dead.at, attempts, id: envelope.i ?? null, key: envelope.k ?? null };
+    const { i: id = null, k: key = null } = envelope;
+    return withMessageId({ token: messageId, value, reason, at: dead.at, attempts, id, key });
   }
 }

@@ -79,8 +79,12 @@ export class Delivery<T = unknown> {
   }
 
   /** The message ID, as returned by `send`. */
-  get token(): string {
+  get messageId(): string {
     return this.#parts.found.token;
+  }
+  /** Older name of `messageId`. */
+  get token(): string {
+    return this.messageId;
   }
   /** The deduplication ID passed to `send`, or null. */
   get id(): string | null {
@@ -154,8 +158,8 @@ export class Delivery<T = unknown> {
   }
 
   /** Acknowledges and deletes the message. @param beside committed atomically with the ack: once, if still held */
-  async ack(beside: readonly MessageOperation[] = []): Promise<void> {
-    const requests = toRequests(beside, "message.ack", "beside");
+  async ack(operations: readonly MessageOperation[] = []): Promise<void> {
+    const requests = toRequests(operations, "message.ack", "operations");
     const { layout, found } = this.#parts;
     await this.#settle([...residueOps(layout, found.stored.envelope, found.token), ...requests]);
   }
@@ -177,8 +181,8 @@ export class Delivery<T = unknown> {
   }
 
   /** Moves the message to the dead-letter queue without retrying. @param beside additional operations, as in `ack` */
-  async reject(reason: string, beside: readonly MessageOperation[] = []): Promise<void> {
-    const requests = toRequests(beside, "message.reject", "beside");
+  async reject(reason: string, operations: readonly MessageOperation[] = []): Promise<void> {
+    const requests = toRequests(operations, "message.reject", "operations");
     // Callers often pass what they caught, and JSON would store an Error as {}.
     if (typeof reason !== "string") reason = reasonOf(reason);
     const { layout, found, store } = this.#parts;

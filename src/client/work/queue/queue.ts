@@ -17,7 +17,7 @@
  */
 
 import type { QuorateError } from "../../../errors.ts";
-import { badValue, checkOptions, pick, type Spec } from "../../../shared/arguments/check.ts";
+import { badValue, checkOptions, olderNameOf, pick, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -37,6 +37,7 @@ import type { MessageQueue } from "../interfaces.ts";
 import { type Agreement, sharedAgreement, type Terms } from "../partition-count.ts";
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
+import { withAlias } from "../result-aliases.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
 import { CONSUMER } from "./consumer-options.ts";
 import { DeadLetters } from "./dead-letters.ts";
@@ -48,6 +49,8 @@ import { type Beside, type MessagePlace, SEND, Sender, type SendOptions, type Se
 /** Queue settings. Use the same values in every client of the queue. */
 export interface QueueOptions {
   /** Number of partitions, 1 to 32; default 16. Fixed by the first client that uses the queue. */
+  readonly partitions?: number;
+  /** Older name of `partitions`. */
   readonly lanes?: number;
   /** Queue length at which `send` waits or fails with `QUEUE_FULL`; default: no limit. */
   readonly maxLength?: number;
@@ -58,13 +61,14 @@ export interface QueueOptions {
 }
 
 export const QUEUE: Spec<QueueOptions> = {
-  lanes: is.integer(1, 32),
+  partitions: is.integer(1, 32),
+  lanes: olderNameOf("partitions"),
   maxLength: is.countLimit,
   dedupeMs: period,
   attempts: is.countLimit,
 };
 
-/** Settings of a feature that uses a queue internally. It must use the same number of lanes in every client. */
+/** Settings of a feature that uses a queue internally. It must use the same number of partitions in every client. */
 export interface QueueOwner {
   /** Replaces "queue" in keys and error messages. */
   readonly kind: string;
@@ -78,7 +82,9 @@ export interface QueueOwner {
 export interface QueueLength {
   /** Messages without a key that are ready or held by a consumer. */
   readonly ready: number;
-  /** Messages in message groups, that is, sent with a key. */
+  /** Messages in message groups, that is, sent with a key. Not enumerable, so spreading and JSON omit it. */
+  readonly grouped?: number;
+  /** Older name of `grouped`. */
   readonly inLines: number;
   readonly delayed: number;
   /** Messages and message groups that consumers hold. */
@@ -102,7 +108,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   readonly #attempts: number;
   readonly #lastAttempt: number;
   readonly #what: string;
-  /** Null: those who use it can't give another number of lanes. */
+  /** Null: those who use it can't give another number of partitions. */
   readonly #agreement: Agreement | null;
 
   /**
@@ -120,7 +126,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     owner?: QueueOwner,
   ) {
     options = checkOptions("queue", options, QUEUE);
-    const { lanes = 16, maxLength = Number.POSITIVE_INFINITY, dedupeMs = 300_000, attempts = 5 } = options;
+    const { partitions = 16, maxLength = Number.POSITIVE_INFINITY, dedupeMs = 300_000, attempts = 5 } = options;
     const { kind = "queue", lastAttempt = attempts, backlogPrefixes = [] } = owner ?? {};
     this.name = name;
     this.#destination = { system: "quorate", kind: "queue", name };
@@ -131,7 +137,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     this.#codec = codec;
     this.#attempts = attempts;
     this.#lastAttempt = lastAttempt;
-    this.layout = new Layout(namePrefix(kind, name), lanes);
+    this.layout = new Layout(namePrefix(kind, name), partitions);
     this.#sender = new Sender(this.layout, writers, this.#what, { maxLength, dedupeMs, backlogPrefixes });
     this.#agreement = owner === undefined ? sharedAgreement(sessions.store, this.#terms()) : null;
     this.deadLetters = new DeadLetters(this.layout, writers, (payload) => decodeWith(codec, payload));
@@ -139,14 +145,16 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   }
 
   #terms(): Terms {
-    const { terms, lanes } = this.layout;
+    const { terms, lanes: partitions } = this.layout;
     const wrong = (found: string): QuorateError =>
-      mismatch(`${this.#what} has ${found} lanes, not ${lanes}: set lanes ${found} everywhere, or use another name`);
-    return { key: terms, own: lanes, mismatch: wrong };
+      mismatch(
+        `${this.#what} has ${found} partitions, not ${partitions}: set partitions to ${found} everywhere, or use another name`,
+      );
+    return { key: terms, own: partitions, mismatch: wrong };
   }
 
   /** Sends a message. @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `INVALID_ARGUMENT`, `MISMATCH` */
-  async send(value: In, options?: SendOptions): Promise<Sent> {
+  async send(value: In, options?: SendOptions): Promise<Required<Sent>> {
     options = checkOptions("queue.send", options, SEND);
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.send(value, traced));
@@ -158,7 +166,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   }
 
   /** Sends messages in batches. Not atomic. With a `key` they keep array order, and none is sent after a failure. */
-  async sendAll(values: readonly In[], options?: SendOptions): Promise<readonly Sent[]> {
+  async sendAll(values: readonly In[], options?: SendOptions): Promise<readonly Required<Sent>[]> {
     values = is.listOf(is.anything)(values, "queue.sendAll", "values");
     options = checkOptions("queue.sendAll", options, SEND);
     if (needsSendSpan(this.#destination)) {
@@ -182,7 +190,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   }
 
   /** @internal `send`, with writes in the same transaction. */
-  async sendWith(value: In, options: SendOptions, beside: (place: MessagePlace) => Beside): Promise<Sent> {
+  async sendWith(value: In, options: SendOptions, beside: (place: MessagePlace) => Beside): Promise<Required<Sent>> {
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
     return await this.#sender.send(encodeWith(this.#codec, value), options, ctx, beside);
   }
@@ -243,23 +251,23 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       consumer: (prefetch) =>
         new Queue(this.#sessions, this.#writers, this.name, bytes, options).consumer({ prefetch }),
       isEmpty: async (call) => {
-        const { ready, inLines, delayed } = await this.length(call);
-        return ready + inLines + delayed === 0;
+        const { ready, grouped, delayed } = await this.length(call);
+        return ready + grouped + delayed === 0;
       },
       delayed: (pageSize, call) => delayedPages(store, this.layout, pageSize, call),
     };
   }
 
-  async length(options?: ReadOptions): Promise<QueueLength> {
+  async length(options?: ReadOptions): Promise<Required<QueueLength>> {
     options = checkOptions("queue.length", options, is.READ);
     const success = ["m/", "k/", "d/", "c/", "x/"].map((kind) => {
       const { key, rangeEnd } = prefixRange(`${this.layout.prefix}${kind}`);
       return getOp(key, { rangeEnd, countOnly: true });
     });
     const { responses } = await this.#sessions.store.txn({ compare: [], success, failure: [] }, options);
-    const [ready = 0, inLines = 0, delayed = 0, held = 0, dead = 0] = responses.map((one) =>
+    const [ready = 0, grouped = 0, delayed = 0, held = 0, dead = 0] = responses.map((one) =>
       one.type === "range" ? one.result.count : 0,
     );
-    return { ready, inLines, delayed, held, dead };
+    return withAlias({ ready, inLines: grouped, delayed, held, dead }, "grouped", grouped);
   }
 }

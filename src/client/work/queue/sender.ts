@@ -24,6 +24,7 @@ import { sharedLeases, type TtlLeases } from "../../session/ttl-leases.ts";
 import { Combiner, MOST_OPS, type News, type Stepped } from "../../session/txn-batcher.ts";
 import { type Chunks, isChunked, putChunks } from "../chunks.ts";
 import { messageHeaders } from "../option-rules.ts";
+import { withMessageId } from "../result-aliases.ts";
 import { Room } from "./capacity.ts";
 import { type Envelope, encodeStored } from "./envelope.ts";
 import { Handoff } from "./handoff.ts";
@@ -61,7 +62,9 @@ export const SEND: Spec<SendOptions> = {
 
 /** The result of sending a message. */
 export interface Sent {
-  /** The message ID. */
+  /** The message ID. Not enumerable, so spreading and JSON omit it. */
+  readonly messageId?: string;
+  /** Older name of `messageId`. */
   readonly token: string;
   /** True if a message with this deduplication ID was already sent, so nothing was written. */
   readonly duplicate: boolean;
@@ -150,7 +153,7 @@ export class Sender {
     options: SendOptions,
     ctx: OperationContext,
     beside: (place: MessagePlace) => Beside = nothingBeside,
-  ): Promise<Sent> {
+  ): Promise<Required<Sent>> {
     const { key, id } = options;
     const priority = checkedPriority(options);
     const idKey = id === undefined ? null : this.#layout.id(keyPart(id, "a message's id"));
@@ -177,12 +180,12 @@ export class Sender {
     key: string,
     options: SendOptions,
     ctx: OperationContext,
-  ): Promise<Sent[]> {
+  ): Promise<Required<Sent>[]> {
     const part = keyPart(key, "a message's key");
     const common = { ctx, options, priority: checkedPriority(options), idKey: null, part, beside: nothingBeside };
     // At most 3 bytes of UTF-8 per character.
     const overhead = 3 * JSON.stringify([this.#layout.prefix, key, part, options.headers]).length;
-    const sent: Sent[] = [];
+    const sent: Required<Sent>[] = [];
     while (sent.length < payloads.length) {
       const [payload = "", ...rest] = payloads.slice(sent.length, sent.length + MOST_OPS);
       await this.#room.take(ctx, waitsForCapacity(options));
@@ -196,7 +199,7 @@ export class Sender {
       try {
         const combiner = this.#combinerOf(await this.#sessions.current(ctx.callOptions()));
         sent.push(await this.#put({ ...common, combiner, payload, followers }));
-        for (const { token } of followers) sent.push({ token, duplicate: false });
+        for (const { token } of followers) sent.push(withMessageId({ token, duplicate: false }));
       } finally {
         this.#room.arrived(1 + followers.length);
       }
@@ -204,7 +207,7 @@ export class Sender {
     return sent;
   }
 
-  async #put(sending: Sending): Promise<Sent> {
+  async #put(sending: Sending): Promise<Required<Sent>> {
     const { combiner, ctx, payload } = sending;
     const token = this.#orderedIds.next();
     const chunks = await putChunks(combiner.session, (n) => this.#layout.chunk(token, n), payload, ctx);
@@ -221,7 +224,7 @@ export class Sender {
     { combiner, ctx, payload, options, priority, idKey, part, beside, followers }: Sending,
     token: ByteString,
     chunks: Chunks,
-  ): Promise<Sent> {
+  ): Promise<Required<Sent>> {
     const { key, id, delayMs = 0, headers, affinity } = options;
     const lane = this.#lane(part ?? affinity ?? null);
     const at = this.#sessions.store.clock.wallClock();
@@ -276,10 +279,10 @@ export class Sender {
         idOps = await this.#idOps(idKey, token, ctx);
         continue;
       }
-      if (stepped.succeeded) return { token, duplicate: false };
+      if (stepped.succeeded) return withMessageId({ token, duplicate: false });
       if (!(await this.#isCrowded(stepped, idKey, entry.last))) {
         void chunks.discard();
-        return { token: await this.#firstToken(stepped, idKey), duplicate: true };
+        return withMessageId({ token: await this.#firstToken(stepped, idKey), duplicate: true });
       }
     }
   }

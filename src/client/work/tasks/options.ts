@@ -61,7 +61,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   perKey: nested(KEY_LIMITS),
   keepMs: period,
   maxLength: is.countLimit,
-  [MISPLACED]: { concurrency: "use capacity in start() or work(), or perKey.concurrency" },
+  [MISPLACED]: { concurrency: "set it in start() or work(), or use perKey.concurrency" },
 };
 
 /** Options of `TaskType.submit`. */

@@ -4,7 +4,7 @@
  */
 
 import { QuorateError } from "../../../errors.ts";
-import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
+import { checkOptions, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -38,10 +38,12 @@ import type { TaskPlace } from "./type-context.ts";
 /** Options of a task worker. */
 export interface TaskWorkerOptions {
   /** Maximum number of concurrent tasks; default 1. */
+  readonly concurrency?: number;
+  /** Older name of `concurrency`. */
   readonly capacity?: number;
 }
 
-export const WORKER: Spec<TaskWorkerOptions> = { capacity: prefetchCount };
+export const WORKER: Spec<TaskWorkerOptions> = { concurrency: prefetchCount, capacity: olderNameOf("concurrency") };
 
 export interface TaskWorkerParts {
   readonly place: TaskPlace;
@@ -73,16 +75,16 @@ export class TaskWorker implements AsyncDisposable {
   readonly #events = new WorkerEvents();
 
   /** @internal Definitions of tasks make them. */
-  constructor(parts: TaskWorkerParts, handler: Handler, { capacity = 1 }: TaskWorkerOptions) {
+  constructor(parts: TaskWorkerParts, handler: Handler, { concurrency = 1 }: TaskWorkerOptions) {
     this.#parts = parts;
     this.#handler = handler;
     // What it held beside would wait while others idle, unless it is done in no time.
     const aim = (prefetch: number): void => parts.consumer.aim(prefetch);
-    this.#pace = new Pace(parts.place.store.clock, { concurrency: capacity, least: capacity }, aim);
+    this.#pace = new Pace(parts.place.store.clock, { concurrency, least: concurrency }, aim);
     const watching = this.#followSignals();
     // Deaf to cancellations it must not go on; `ended` says why.
     watching.catch(() => parts.consumer.close());
-    const runs = Array.from({ length: capacity }, () => this.#run());
+    const runs = Array.from({ length: concurrency }, () => this.#run());
     const work = async (): Promise<void> => {
       await Promise.all(runs);
       this.#stop.abort();

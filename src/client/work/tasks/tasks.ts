@@ -211,7 +211,7 @@ export class TaskType<In, Out, Parsed = In> {
   work<State = unknown>(handler: TaskHandler<Parsed, Out, State>, options: TaskWorkerOptions = {}): TaskWorker {
     is.callback(handler, "task worker", "handler");
     options = checkOptions("task worker", options, WORKER);
-    const { capacity = 1 } = options;
+    const { concurrency = 1 } = options;
     const { attempts = 5, retry = {}, runMs = Number.POSITIVE_INFINITY } = this.#options;
     const { heartbeatMs = Number.POSITIVE_INFINITY, startMs = null, perKey = {} } = this.#options;
     const { schema } = this.#options;
@@ -223,7 +223,7 @@ export class TaskType<In, Out, Parsed = In> {
             context.signal.throwIfAborted();
             return await handler(parsed, context);
           };
-    const consumer = this.#queue.consumer({ prefetch: capacity });
+    const consumer = this.#queue.consumer({ prefetch: concurrency });
     return new TaskWorker(
       { place: this.#place, consumer, limits: { runMs, startMs, heartbeatMs }, perKey, attempts, retry },
       run,
@@ -354,7 +354,7 @@ export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskT
  * @example
  * ```ts
  * const resize = q.tasks.define("resize", async (file: string, { progress }) => `${file}.small`);
- * await using worker = resize.start({ capacity: 4 });
+ * await using worker = resize.start({ concurrency: 4 });
  * const task = await resize.submit("a.png");
  * console.log(await task.result());
  * ```

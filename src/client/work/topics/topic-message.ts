@@ -88,8 +88,8 @@ export class TopicMessage<T = unknown> {
   }
 
   /** Acknowledges the message for this group. @param beside committed atomically with the ack: once, if still held */
-  async ack(beside: readonly MessageOperation[] = []): Promise<void> {
-    const requests = toRequests(beside, "message.ack", "beside");
+  async ack(operations: readonly MessageOperation[] = []): Promise<void> {
+    const requests = toRequests(operations, "message.ack", "operations");
     await this.#end(() =>
       requests.length === 0 ? this.#run.done(this.#entry) : this.#run.doneWith(this.#entry, requests),
     );
@@ -102,8 +102,8 @@ export class TopicMessage<T = unknown> {
   }
 
   /** Dead-letters the message for this group without retrying. @param beside additional operations, as in `ack` */
-  async reject(reason: string, beside: readonly MessageOperation[] = []): Promise<void> {
-    const requests = toRequests(beside, "message.reject", "beside");
+  async reject(reason: string, operations: readonly MessageOperation[] = []): Promise<void> {
+    const requests = toRequests(operations, "message.reject", "operations");
     // Callers often pass what they caught, and JSON would store an Error as {}.
     if (typeof reason !== "string") reason = reasonOf(reason);
     await this.#end(() => this.#run.bury(this.#entry, reason, requests));

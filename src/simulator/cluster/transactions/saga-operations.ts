@@ -28,7 +28,7 @@ type Context = CompensationContext<unknown, unknown>;
 const SERVICE = "office";
 /** A call that comes again does so within this time. */
 const AGAIN_MS = 2_000;
-const RETRY = { baseMs: 20, mostMs: 1_000, attempts: Number.POSITIVE_INFINITY };
+const RETRY = { baseMs: 20, maxMs: 1_000, attempts: Number.POSITIVE_INFINITY };
 const STEP_MS = 3_000;
 
 export const goOnWithSagas: Role = async (user) => void definitionOf(user);

@@ -36,7 +36,7 @@ function queueOf(user: User, name: string): Queue<Message> {
   const { lanes, attempts, maxLength } = workPlanOf(user);
   const limit = maxLength === null ? {} : { maxLength };
   return user.kept(`queue ${name}`, () =>
-    user.quorate.queue(name, { codec: json<Message>(), lanes, attempts, ...limit }),
+    user.quorate.queue(name, { codec: json<Message>(), partitions: lanes, attempts, ...limit }),
   );
 }
 

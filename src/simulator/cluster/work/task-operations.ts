@@ -28,7 +28,7 @@ export interface Result {
 /** Of all types: short pauses, so that much happens in a run. */
 export function taskOptions(user: User): TaskOptions {
   const { retryMs } = workPlanOf(user);
-  return { attempts: 6, retry: { baseMs: Math.max(5, retryMs), mostMs: 2_000 } };
+  return { attempts: 6, retry: { baseMs: Math.max(5, retryMs), maxMs: 2_000 } };
 }
 
 function typeOf(user: User): TaskType<null, Result> {
@@ -117,7 +117,7 @@ export const workOnTasks: Role = async (user) => {
 
 /** A worker that must not end before it is told to. */
 export function start<Out, State>(user: User, definition: TaskDefinition<null, Out, State>): TaskWorker {
-  const worker = definition.start({ capacity: workPlanOf(user).capacity });
+  const worker = definition.start({ concurrency: workPlanOf(user).capacity });
   worker.ended.catch((error: unknown) => user.stage.unexpected(user.life, `${definition.name} at work`, error));
   return worker;
 }
