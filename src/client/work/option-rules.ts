@@ -14,10 +14,3 @@ export const messageHeaders: Rule = is.recordOf(jsonValue);
 export const RECEIVE: Spec<CallOptions & { max: number }> = { ...is.CALL, max: is.integer(1), [NO_INDEX]: true };
 
 export const REDELIVER: Spec<{ delayMs: number }> = { delayMs: delay, [NO_INDEX]: true };
-
-const FIRST_FETCH_MS = 1_000;
-
-/** `timeoutMs: 0` takes what is prefetched. The first `receive` starts the consumer, so it needs time for a fetch. */
-export function firstReceive(options: CallOptions): CallOptions {
-  return options.timeoutMs === 0 ? { ...options, timeoutMs: FIRST_FETCH_MS } : options;
-}

@@ -6,7 +6,7 @@ const lineRun = "src/client/work/queue/message-group.ts";
 const claimer = "src/client/work/queue/claimer.ts";
 const sender = "src/client/work/queue/sender.ts";
 const delivery = "src/client/work/queue/delivery.ts";
-const consumer = "src/client/work/queue/consumer.ts";
+const dispatcher = "src/client/work/queue/dispatcher.ts";
 const schedules = "src/client/work/schedules/schedules.ts";
 const worker = "src/client/work/tasks/task-worker.ts";
 
@@ -109,9 +109,9 @@ export const work: readonly Defect[] = [
     habitat: "queues",
     patches: [
       {
-        file: consumer,
-        text: "      if (isLast || isWritten) await count(begun + 1);",
-        replacement: "      if (isLast || isWritten) await count(begun);",
+        file: dispatcher,
+        text: "      if (needsIsolation || hasExplicitCount) await writeAttempts(attempt);",
+        replacement: "      if (needsIsolation || hasExplicitCount) await writeAttempts(priorAttempts);",
       },
     ],
   },

@@ -37,10 +37,16 @@ export interface ConsumerParts<T> {
   readonly layout: Layout;
   readonly what: string;
   readonly decode: (payload: ByteString) => T;
-  /** Messages that were begun so often without an end are dead letters. */
+  /** A message that has used this many attempts without being settled is dead-lettered. */
   readonly attempts: number;
-  /** The number of the last attempt, whoever counts. */
+  /** The number of the last attempt, whether the consumer or its caller enforces the limit. */
   readonly lastAttempt: number;
-  /** Sees to it that the queue is as this program takes it to be. */
+  /** Checks that the queue's stored settings match this client's. */
   readonly agree: (ctx: OperationContext) => Promise<void>;
+}
+
+/** Whether an error stops the consumer, because neither a retry nor a new session can help. */
+export function isFatal(error: unknown): boolean {
+  const code = (error as { readonly code?: string }).code;
+  return code === "CLOSED" || code === "PERMISSION_DENIED" || code === "INVALID_ARGUMENT" || code === "MISMATCH";
 }

@@ -22,8 +22,9 @@ import type { Session, SessionSource } from "../../session/session.ts";
 import { Combiner } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
 import { messagesLost } from "../errors.ts";
-import { firstReceive, pollInterval, prefetchCount, RECEIVE } from "../option-rules.ts";
+import { pollInterval, prefetchCount } from "../option-rules.ts";
 import { Claim } from "../queue/claim.ts";
+import { ReceiveBuffer } from "../receive-buffer.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 import { offsetOf } from "./offset.ts";
 import { PartitionRun } from "./partition-run.ts";
@@ -79,21 +80,16 @@ export class TopicConsumer<T> implements AsyncDisposable {
   readonly #options: Required<Omit<TopicConsumerOptions, "onLost">>;
   readonly #onLost: ((loss: TopicLoss) => void) | null;
   readonly #runs = new Map<number, PartitionRun>();
-  readonly #ready: TopicMessage<T>[] = [];
+  readonly #buffer: ReceiveBuffer<TopicMessage<T>>;
   /** Handed out, and not settled. */
   readonly #received = new Set<TopicMessage<T>>();
-  readonly #closing = new AbortController();
-  /** Who waits for a message, the longest first. */
-  readonly #receivers: (() => void)[] = [];
   /** The member's loop, when it waits. */
   #resume: (() => void) | null = null;
-  readonly #losses: TopicLoss[] = [];
   /** Of each partition: how much was told of which record. It may be seen for a while after it was deleted. */
   readonly #told = new Map<ByteString, { readonly createRevision: number; readonly count: number }>();
   #held = 0;
   #turn = 0;
   #running: Promise<void> | null = null;
-  #failure: unknown = null;
   #claims: ReadonlyMap<ByteString, KeyValue> = new Map();
   /** Of which revision they are. */
   #claimsRevision = 0;
@@ -108,6 +104,12 @@ export class TopicConsumer<T> implements AsyncDisposable {
     this.#parts = parts;
     this.#options = { prefetch, pollMs };
     this.#onLost = onLost ?? null;
+    this.#buffer = new ReceiveBuffer(this.#clock, {
+      start: () => {
+        this.#running = this.#run();
+      },
+      onTake: (message) => this.#received.add(message),
+    });
   }
 
   /** The partitions that this consumer currently owns. */
@@ -119,42 +121,13 @@ export class TopicConsumer<T> implements AsyncDisposable {
    * Waits until a message is available, then returns up to `max` messages.
    * @throws QuorateError `MESSAGES_LOST` (call again to continue), `TIMEOUT`, `ABORTED`, or the consumer's fatal error
    */
-  async receive(given: CallOptions & { readonly max?: number } = {}): Promise<readonly TopicMessage<T>[]> {
-    const { max = 1, ...options } = checkOptions("consumer.receive", given, RECEIVE);
-    const call = this.#running === null ? firstReceive(options) : options;
-    this.#running ??= this.#run();
-    using ctx = new OperationContext(this.#clock, call);
-    for (;;) {
-      const loss = this.#losses.shift();
-      if (loss !== undefined) throw messagesLost(this.#parts.what, loss.count, loss.partition, loss.offset);
-      const ready = this.#takeReady(max);
-      if (ready.length > 0) return ready;
-      if (this.#failure !== null) throw this.#failure;
-      if (this.#closing.signal.aborted) return [];
-      await this.#comeUp(ctx);
-    }
-  }
-
-  #takeReady(max: number): readonly TopicMessage<T>[] {
-    const taken: TopicMessage<T>[] = [];
-    while (taken.length < max && !this.#closing.signal.aborted) {
-      const next = this.#ready.shift();
-      if (next === undefined) break;
-      // It may have been lost while it waited here.
-      if (!next.held) continue;
-      taken.push(next);
-      this.#received.add(next);
-    }
-    return taken;
+  receive(given: CallOptions & { readonly max?: number } = {}): Promise<readonly TopicMessage<T>[]> {
+    return this.#buffer.receive(given);
   }
 
   /** Yields messages one at a time until the consumer is closed. */
-  async *[Symbol.asyncIterator](): AsyncGenerator<TopicMessage<T>, void, undefined> {
-    for (;;) {
-      const [message] = await this.receive();
-      if (message === undefined) return;
-      yield message;
-    }
+  [Symbol.asyncIterator](): AsyncGenerator<TopicMessage<T>, void, undefined> {
+    return this.#buffer[Symbol.asyncIterator]();
   }
 
   /**
@@ -162,8 +135,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
    * partitions are not reassigned until then.
    */
   async close(): Promise<void> {
-    this.#closing.abort();
-    this.#wake();
+    this.#buffer.close();
     await this.#running;
   }
 
@@ -198,22 +170,21 @@ export class TopicConsumer<T> implements AsyncDisposable {
         this.#isStale = true;
       }),
     ]);
-    while (!this.#closing.signal.aborted && this.#failure === null) {
-      using ctx = new OperationContext(this.#clock, { signal: this.#closing.signal });
+    while (!this.#buffer.isClosed && !this.#buffer.hasFailed) {
+      using ctx = new OperationContext(this.#clock, { signal: this.#buffer.signal });
       try {
         await ensure(ctx);
         await this.#runIn(await sessions.current(ctx.callOptions()));
         backoff.reset();
       } catch (error) {
-        if (this.#closing.signal.aborted) break;
-        if (isHopeless(error)) this.#failure = error;
+        if (this.#buffer.isClosed) break;
+        if (isHopeless(error)) this.#buffer.fail(error);
         else await ctx.sleep(backoff.next()).catch(() => undefined);
       }
     }
-    for (const message of this.#ready.splice(0)) message.unused();
+    for (const message of this.#buffer.remove()) message.unused();
     const released = [...this.#runs.values()].map((run) => run.released());
-    this.#closing.abort();
-    this.#wake();
+    this.#buffer.close();
     await watching;
     await Promise.all(released);
   }
@@ -222,7 +193,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const { group, sessions, tend } = this.#parts;
     const self = `${session.id.toString(16)}.${session.nextNumber()}`;
     const combiner = new Combiner(sessions.store, session, group.writers);
-    using ctx = new OperationContext(this.#clock, { signal: this.#closing.signal }, session);
+    using ctx = new OperationContext(this.#clock, { signal: this.#buffer.signal }, session);
     const member = group.member(self);
     const joined = await combiner.add({
       request: { compare: [], success: [putOp(member, "", session.id)], failure: [] },
@@ -295,11 +266,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
 
   /** What nobody has begun goes back first. */
   #release(run: PartitionRun): void {
-    const unused = this.#ready.filter((message) => message.isOf(run));
-    for (const message of unused) {
-      this.#ready.splice(this.#ready.indexOf(message), 1);
-      message.unused();
-    }
+    for (const prefetched of this.#buffer.remove((message) => message.isOf(run))) prefetched.unused();
     run.release();
   }
 
@@ -347,15 +314,14 @@ export class TopicConsumer<T> implements AsyncDisposable {
         return settled();
       }
       message = new TopicMessage(run, entry, value, settled);
-      if (this.#closing.signal.aborted || run.releasing) return message.unused();
-      this.#ready.push(message);
-      this.#receivers.shift()?.();
+      if (this.#buffer.isClosed || run.releasing) return message.unused();
+      this.#buffer.push(message);
     } catch (error) {
       if (run.claim.held) run.giveBack(entry, AGAIN_MS);
       settled();
       if (!isHopeless(error)) return;
-      this.#failure = error;
-      this.#wake();
+      this.#stir();
+      this.#buffer.fail(error);
     }
   }
 
@@ -377,9 +343,10 @@ export class TopicConsumer<T> implements AsyncDisposable {
     if (count > told) {
       const loss = { partition, count: count - told, offset: offsetOf(partition, upTo) };
       this.#told.set(kv.key, { createRevision: kv.createRevision, count });
-      if (this.#onLost === null) this.#losses.push(loss);
+      if (this.#onLost === null)
+        this.#buffer.report(messagesLost(this.#parts.what, loss.count, partition, loss.offset));
       else this.#onLost(loss);
-      this.#wake();
+      this.#stir();
     }
     const request = {
       compare: [comparison(kv.key, { modRevision: kv.modRevision })],
@@ -391,14 +358,13 @@ export class TopicConsumer<T> implements AsyncDisposable {
 
   async #follow(range: KeyRange, told: (state: Followed) => void): Promise<void> {
     try {
-      for await (const state of follow(this.#parts.sessions.store, range, { signal: this.#closing.signal })) {
+      for await (const state of follow(this.#parts.sessions.store, range, { signal: this.#buffer.signal })) {
         told(state);
         this.#stir();
       }
     } catch (error) {
-      this.#failure ??= error;
-      this.#closing.abort();
-      this.#wake();
+      if (!this.#buffer.hasFailed) this.#buffer.fail(error);
+      this.#buffer.close();
     }
   }
 
@@ -434,31 +400,10 @@ export class TopicConsumer<T> implements AsyncDisposable {
     }
   }
 
-  /** Until it is a receiver's turn. */
-  async #comeUp(ctx: OperationContext): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#receivers.push(resolve);
-    try {
-      await ctx.race(promise);
-    } catch (error) {
-      const at = this.#receivers.indexOf(resolve);
-      if (at >= 0) this.#receivers.splice(at, 1);
-      // Its turn came, and it is gone: the next one's.
-      else this.#receivers.shift()?.();
-      throw error;
-    }
-  }
-
   /** The loop must look. */
   #stir(): void {
     this.#wakeups += 1;
     this.#resume?.();
-  }
-
-  /** All must look. */
-  #wake(): void {
-    this.#stir();
-    for (const resolve of this.#receivers.splice(0)) resolve();
   }
 }
 

@@ -1,0 +1,91 @@
+/**
+ * Turns a started attempt into a `Delivery` in the receive buffer: reads the chunks of a large payload and decodes it.
+ * A message that has no attempts left or cannot be decoded goes to the dead-letter queue instead.
+ */
+import { PendingMap } from "../../../shared/collections/pending-map.ts";
+import { reasonOf } from "../../context/error-message.ts";
+import { readChunks } from "../chunks.ts";
+import type { ReceiveBuffer } from "../receive-buffer.ts";
+import { type ConsumerParts, isFatal } from "./consumer-options.ts";
+import { Delivery, type DeliveryParts, type Ended } from "./delivery.ts";
+import type { PauseState } from "./pause.ts";
+
+/** An attempt that the store has counted, under the claim of the message or of its group. */
+export type StartedAttempt = Pick<DeliveryParts, "claim" | "found" | "fence" | "condition" | "inLine" | "attempt">;
+
+export interface DelivererOptions<T> {
+  readonly queue: Pick<ConsumerParts<T>, "sessions" | "layout" | "decode" | "attempts">;
+  readonly buffer: Pick<ReceiveBuffer<Delivery<T>>, "push" | "isClosed">;
+  readonly pause: Pick<PauseState, "isPaused">;
+  readonly visibilityMs: number;
+  readonly onFatalError: (error: unknown) => void;
+}
+
+export class Deliverer<T> {
+  readonly #options: DelivererOptions<T>;
+  readonly #unsettled = new PendingMap<Delivery<T>>();
+  #nextId = 0;
+
+  constructor(options: DelivererOptions<T>) {
+    this.#options = options;
+  }
+
+  /** Returns the buffered and received deliveries that are not settled. */
+  unsettled(): readonly Delivery<T>[] {
+    return [...this.#unsettled.values()];
+  }
+
+  /**
+   * Resolves when the message is buffered, dead-lettered or released. Never rejects.
+   * @param onSettled called once, when the attempt ends in any way, including the loss of its claim
+   */
+  async deliver(started: StartedAttempt, onSettled: (settlement: Ended) => void): Promise<void> {
+    const { queue, buffer, pause, visibilityMs, onFatalError } = this.#options;
+    const { layout, sessions, decode, attempts: maxAttempts } = queue;
+    const { claim, found, fence, condition, inLine, attempt } = started;
+    const id = this.#nextId++;
+    let isSettled = false;
+    let stopListening = (): void => undefined;
+    const onEnd = (settlement: Ended): void => {
+      if (isSettled) return;
+      isSettled = true;
+      stopListening();
+      this.#unsettled.delete(id);
+      onSettled(settlement);
+    };
+    stopListening = claim.onEnd(() => onEnd("back"));
+    const { store } = sessions;
+    const parts = { claim, found, fence, condition, inLine, store, layout, attempt, visibilityMs, onEnd };
+    try {
+      if (attempt > maxAttempts) {
+        await deadLetter(parts, `delivered ${attempt - 1} times and never acknowledged`);
+        return;
+      }
+      let value: T;
+      try {
+        const { fault, envelope, payload } = found.stored;
+        if (fault !== null) throw fault;
+        const { c: chunks = 0 } = envelope;
+        value = decode(
+          chunks === 0 ? payload : await readChunks((range) => claim.read(range), layout.chunks(found.token), chunks),
+        );
+      } catch (error) {
+        if (!claim.held || isFatal(error)) throw error;
+        await deadLetter(parts, `the message cannot be read: ${reasonOf(error)}`);
+        return;
+      }
+      const delivery = new Delivery(parts, value);
+      // The consumer may have closed or paused, and emptied its buffer, since this attempt started.
+      if (buffer.isClosed || pause.isPaused) return await delivery.unused();
+      if (!isSettled) this.#unsettled.set(id, delivery);
+      buffer.push(delivery);
+    } catch (error) {
+      await claim.drop([layout.wake(found.stored.envelope.l)]);
+      if (isFatal(error)) onFatalError(error);
+    }
+  }
+}
+
+async function deadLetter(parts: DeliveryParts, reason: string): Promise<void> {
+  await new Delivery({ ...parts, visibilityMs: Number.POSITIVE_INFINITY }, null).reject(reason);
+}

@@ -1,0 +1,117 @@
+/**
+ * Starts delivery attempts for a consumer's claims, and frees each claim's slot in the prefetch window when it ends.
+ *
+ *     message claim ─▶ one attempt ──────────────────────────────────────┬─▶ `deliverer.ts`
+ *     group claim ───▶ one attempt after another (`message-group.ts`) ───┘
+ *
+ * The last attempt at a message that may have crashed a consumer is delayed, as `last-attempts.ts` describes.
+ */
+import { OperationContext } from "../../context/operation-context.ts";
+import { comparison, putOp } from "../../kv/requests.ts";
+import type { Claim } from "./claim.ts";
+import type { Claimed, ClaimedLine, ClaimedMessage } from "./claimer.ts";
+import type { ConsumerParts } from "./consumer-options.ts";
+import type { Deliverer } from "./deliverer.ts";
+import { turnIn } from "./last-attempts.ts";
+import { runLine, type Taker } from "./message-group.ts";
+import type { PauseState } from "./pause.ts";
+import type { PrefetchWindow } from "./prefetch-window.ts";
+
+export interface DispatcherOptions {
+  readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "lastAttempt">;
+  readonly window: PrefetchWindow;
+  readonly deliverer: Pick<Deliverer<unknown>, "deliver">;
+  readonly pause: Pick<PauseState, "isPaused">;
+  /** Aborted when the consumer closes. */
+  readonly signal: AbortSignal;
+}
+
+export class Dispatcher {
+  readonly #options: DispatcherOptions;
+
+  constructor(options: DispatcherOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves when the messages are buffered or released. Does not wait for groups or delayed last attempts. */
+  async dispatch(claims: readonly Claimed[]): Promise<void> {
+    const { window } = this.#options;
+    window.acquire(claims.length);
+    const starting: Promise<void>[] = [];
+    for (const claimed of claims) {
+      if (claimed.type === "line") this.#startGroup(claimed);
+      else if (claimed.isSuspect && this.#isLastAttempt(claimed.begun)) void this.#startMessage(claimed, true);
+      else starting.push(this.#startMessage(claimed, false));
+    }
+    // A direct handoff can coincide with a claim for the last free slot.
+    window.releaseSurplus();
+    await Promise.all(starting);
+  }
+
+  async #startMessage(claimed: ClaimedMessage, needsIsolation: boolean): Promise<void> {
+    const { queue, window, deliverer } = this.#options;
+    const { claim, found, begun: priorAttempts, isWritten: hasExplicitCount } = claimed;
+    const attempt = priorAttempts + 1;
+    let endIsolation = (): void => undefined;
+    const onSettled = (): void => {
+      endIsolation();
+      window.release();
+    };
+    const attemptsKey = queue.layout.begun(found.token);
+    const writeAttempts = (count: number): Promise<unknown> =>
+      claim.write({ request: { compare: [], success: [putOp(attemptsKey, `${count}`)], failure: [] } });
+    try {
+      if (needsIsolation) {
+        // The claim counted this attempt. Undo that, so that a crash during the delay does not use it up.
+        await writeAttempts(priorAttempts);
+        endIsolation = await this.#isolate(claim);
+      }
+      if (needsIsolation || hasExplicitCount) await writeAttempts(attempt);
+    } catch {
+      // Otherwise the claim would block the message until the session ends.
+      await claim.drop([queue.layout.wake(found.stored.envelope.l)]);
+      return onSettled();
+    }
+    const { fence, condition } = claim;
+    await deliverer.deliver({ claim, found, attempt, fence, condition, inLine: false }, onSettled);
+  }
+
+  #startGroup(group: ClaimedLine): void {
+    const { queue, window, deliverer, pause, signal } = this.#options;
+    const { claim } = group;
+    let isParked = false;
+    const consumer: Taker = {
+      deliver: ({ found, begun: priorAttempts, fence }, onSettled) => {
+        // The group's claim outlives an attempt, so the attempt is fenced by the revision of its attempts key.
+        const condition = comparison(queue.layout.begun(found.token), { modRevision: fence });
+        const attempt = priorAttempts + 1;
+        return deliverer.deliver({ claim, found, attempt, fence, condition, inLine: true }, onSettled);
+      },
+      isClosing: () => signal.aborted || window.isStalled || pause.isPaused,
+      rest: () => {
+        isParked = window.tryPark();
+      },
+      wakes: () => {
+        if (isParked) isParked = !window.tryUnpark();
+        return !isParked;
+      },
+      isolate: async (priorAttempts) => (this.#isLastAttempt(priorAttempts) ? await this.#isolate(claim) : null),
+    };
+    runLine(queue.sessions.store, queue.layout, group, consumer)
+      // The claim is lost or released, so another consumer takes the group. Its deliveries report the loss.
+      .catch(() => undefined)
+      .finally(() => (isParked ? window.removeParked() : window.release()));
+  }
+
+  #isLastAttempt(priorAttempts: number): boolean {
+    return priorAttempts === this.#options.queue.lastAttempt - 1;
+  }
+
+  /** Waits until no other last attempt is starting in this client. Call the result when the attempt has ended. */
+  async #isolate(claim: Claim): Promise<() => void> {
+    const { queue, signal } = this.#options;
+    const { clock } = queue.sessions.store;
+    using ctx = new OperationContext(clock, { signal }, claim);
+    return await turnIn(claim.session, clock, ctx);
+  }
+}

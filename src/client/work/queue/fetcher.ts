@@ -1,0 +1,151 @@
+/**
+ * A queue consumer's fetch loop: decides when to claim, and passes the claims to the dispatcher.
+ *
+ *     ┌─▶ wait for capacity ─▶ scan and claim (`scanner.ts`) ─▶ dispatch ─▶ promote due messages (`promotion.ts`) ─┐
+ *     └── if nothing was found: offer a direct handoff (`inbox.ts`), then sleep until a notification or poll ◀─────┘
+ *
+ * While the queue is paused, the loop releases the prefetched messages and claims nothing.
+ */
+import type { Clock } from "../../../environment.ts";
+import { OperationContext } from "../../context/operation-context.ts";
+import type { Session } from "../../session/session.ts";
+import { MAX_STEPS, sharedCombiner } from "../../session/txn-batcher.ts";
+import type { ReceiveBuffer } from "../receive-buffer.ts";
+import type { ConsumerParts } from "./consumer-options.ts";
+import type { Delivery } from "./delivery.ts";
+import type { Dispatcher } from "./dispatcher.ts";
+import { Inbox } from "./inbox.ts";
+import { followWakes } from "./notifications.ts";
+import type { Lanes } from "./partitions.ts";
+import type { PauseState } from "./pause.ts";
+import { Polling } from "./polling.ts";
+import type { PrefetchWindow } from "./prefetch-window.ts";
+import { promote } from "./promotion.ts";
+import { Search } from "./scanner.ts";
+
+export interface FetcherOptions {
+  readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "lastAttempt">;
+  readonly buffer: Pick<ReceiveBuffer<Delivery>, "signal" | "hasWaitingReceivers" | "remove">;
+  readonly window: Pick<PrefetchWindow, "capacity" | "claimable">;
+  readonly dispatcher: Dispatcher;
+  readonly partitions: Lanes;
+  readonly pause: PauseState;
+  readonly pollMs: number;
+}
+
+export class Fetcher {
+  readonly #options: FetcherOptions;
+  readonly #clock: Clock;
+  readonly #polling: Polling;
+  /** Set while the loop sleeps. */
+  #wakeUp: (() => void) | null = null;
+  /** Counts watch notifications, so that the loop does not sleep after one that arrived during a scan. */
+  #notifications = 0;
+  /** Resolves when the claims of the latest scan are dispatched. */
+  #scanDispatched: Promise<unknown> | null = null;
+  /** Resolves when all direct handoffs so far are dispatched. */
+  #handoffsDispatched: Promise<void> | null = null;
+
+  constructor(options: FetcherOptions) {
+    const { store } = options.queue.sessions;
+    this.#options = options;
+    this.#clock = store.clock;
+    this.#polling = new Polling(store, options.partitions, options.pollMs);
+  }
+
+  /** Makes a sleeping loop check again whether it can claim. */
+  wake(): void {
+    this.#wakeUp?.();
+  }
+
+  /** Watches the queue for new messages and pauses until the consumer closes. The watch spans sessions. */
+  watch(): Promise<void> {
+    const { queue, buffer, partitions, pause } = this.#options;
+    const watched = { store: queue.sessions.store, layout: queue.layout, lanes: partitions, pause };
+    return followWakes(watched, buffer.signal, () => {
+      this.#notifications += 1;
+      this.wake();
+    });
+  }
+
+  /** Registers the consumer under `session`, and claims messages until the session ends or the consumer closes. */
+  async run(session: Session): Promise<void> {
+    const { queue, buffer, window, dispatcher, partitions, pause } = this.#options;
+    const { layout } = queue;
+    const { store } = queue.sessions;
+    const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
+    const batcher = sharedCombiner(store, session, layout.writers);
+    const scanner = new Search(batcher, layout, partitions, consumerId, pause);
+    using ctx = new OperationContext(this.#clock, { signal: buffer.signal }, session);
+    const inbox = new Inbox(batcher, layout, consumerId, (message) => {
+      const dispatched = dispatcher.dispatch([message]);
+      this.#handoffsDispatched = Promise.all([this.#handoffsDispatched, dispatched]).then(() => undefined);
+    });
+    const registeredAt = await scanner.join(window.capacity);
+    partitions.wakeAll(this.#clock.now());
+    try {
+      while (!ctx.isDone) {
+        if (pause.isPaused) {
+          await this.releasePrefetched();
+          await pause.untilResumed(this.#polling.intervalMs, ctx);
+          partitions.wakeAll(this.#clock.now());
+        }
+        const count = window.claimable();
+        if (count === 0) {
+          await this.#sleep(ctx);
+          continue;
+        }
+        const notifications = this.#notifications;
+        const scan = scanner.claim(Math.min(count, MAX_STEPS), ctx);
+        // Claims that complete after `ctx` has ended are dispatched too, because they must be released.
+        const dispatched = scan.then(({ claimed }) => dispatcher.dispatch(claimed));
+        this.#scanDispatched = dispatched.catch(() => undefined);
+        const { claimed, nextDue } = await scan;
+        await dispatched;
+        inbox.recordClaims(claimed.length);
+        const isDue = nextDue !== null && nextDue <= this.#clock.wallClock();
+        if (isDue && (await promote(store, layout, batcher, ctx)) > 0) continue;
+        if (claimed.length > 0) {
+          // Lets handlers start before the next scan is prepared.
+          await new Promise<void>((resolve) => this.#clock.soon(resolve));
+        } else if (notifications === this.#notifications && !pause.isPaused) {
+          if (buffer.hasWaitingReceivers && queue.lastAttempt > 1) inbox.offer(partitions.idle());
+          await this.#sleepUntilPoll(nextDue, ctx);
+        }
+      }
+    } finally {
+      await inbox.withdraw();
+      await batcher.discard(layout.consumer(consumerId), registeredAt);
+    }
+  }
+
+  /** Waits for claims in flight, then returns all buffered messages to the queue without counting an attempt. */
+  async releasePrefetched(): Promise<void> {
+    await this.#scanDispatched;
+    await this.#handoffsDispatched;
+    const prefetched = this.#options.buffer.remove().filter(({ held }) => held);
+    await Promise.all(prefetched.map((delivery) => delivery.unused().catch(() => undefined)));
+  }
+
+  /** As `#sleep`, but also ends when a poll or delayed message is due, or other consumers' messages may be stolen. */
+  async #sleepUntilPoll(nextDue: number | null, ctx: OperationContext): Promise<void> {
+    const timer = this.#clock.after(this.#polling.nextDelayMs(nextDue), () => this.wake());
+    try {
+      await this.#sleep(ctx);
+    } finally {
+      timer.cancel();
+    }
+    this.#polling.pollIfDue();
+  }
+
+  /** Resolves at the next `wake`. */
+  async #sleep(ctx: OperationContext): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#wakeUp = resolve;
+    try {
+      await ctx.race(promise);
+    } finally {
+      this.#wakeUp = null;
+    }
+  }
+}
