@@ -1,5 +1,6 @@
 /** `lease grant|revoke|keep-alive|timetolive|list`. */
 import { type Command, InvalidArgumentError } from "commander";
+import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, type ClientContext, withClient } from "../client-options.ts";
 import { callError } from "../failure.ts";
@@ -156,9 +157,6 @@ function addKeepAlive(lease: Command, terminal: Terminal): void {
     await withClient(terminal, command, (context) => keepAlive(context, id, options.once === true));
   });
 }
-
-/** `setTimeout` replaces a longer delay with 1 ms. */
-const MAX_TIMER_MS = 2 ** 31 - 1;
 
 async function keepAlive(context: ClientContext, id: bigint, once: boolean): Promise<void> {
   const { leaseKeepAlive } = await import("../../shared/wire/methods.ts");

@@ -1,6 +1,6 @@
 import { pick, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { LONGEST_TIMER_MS } from "../../shared/arguments/times.ts";
+import { MAX_TIMER_MS, timerDuration } from "../../shared/arguments/times.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { type Endpoint, parseEndpoints } from "./grpc/endpoint.ts";
@@ -27,7 +27,7 @@ export const CONNECT_STORE: Spec<ConnectStoreOptions> = {
   ...LIMITS,
   ...is.SIGNAL,
   user: credentials,
-  connectTimeoutMs: is.orInfinity(is.timerDuration),
+  connectTimeoutMs: is.orInfinity(timerDuration),
 };
 
 /**
@@ -80,6 +80,6 @@ export function holdProcess(): (isBusy: boolean) => void {
   let timer: NodeJS.Timeout | undefined;
   return (isBusy) => {
     clearInterval(timer);
-    timer = isBusy ? setInterval(() => undefined, LONGEST_TIMER_MS) : undefined;
+    timer = isBusy ? setInterval(() => undefined, MAX_TIMER_MS) : undefined;
   };
 }

@@ -10,7 +10,7 @@ import type { Clock } from "../../environment.ts";
 import type { ErrorCode } from "../../error-codes.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { LONGEST_TIMER_MS } from "../../shared/arguments/times.ts";
+import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
 import { storeErrors } from "../connection/errors.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { Listeners } from "./listeners.ts";
@@ -100,7 +100,7 @@ export class OperationContext implements EndSignal, Disposable {
     if (this.#deadline === Number.POSITIVE_INFINITY) return { signal: this.signal };
     const leftMs = this.#deadline - this.#clock.now();
     if (leftMs <= 0) this.throwIfDone();
-    return { signal: this.signal, timeoutMs: Math.min(leftMs, LONGEST_TIMER_MS) };
+    return { signal: this.signal, timeoutMs: Math.min(leftMs, MAX_TIMER_MS) };
   }
 
   /** @throws QuorateError what ended it */
@@ -162,7 +162,7 @@ export class OperationContext implements EndSignal, Disposable {
 
   /** As `for`, where only something in the background can bring it about, which does not keep the process from ending. */
   raceKeepingAlive<T>(promise: Promise<T>): Promise<T> {
-    const timer = this.#clock.after(LONGEST_TIMER_MS, () => undefined, true);
+    const timer = this.#clock.after(MAX_TIMER_MS, () => undefined, true);
     return this.race(promise).finally(() => timer.cancel());
   }
 
@@ -187,7 +187,7 @@ export class OperationContext implements EndSignal, Disposable {
 
   #expireIn(ms: number): void {
     // Longer than a timer takes: in pieces.
-    const timer = this.#clock.after(Math.min(ms, LONGEST_TIMER_MS), () => {
+    const timer = this.#clock.after(Math.min(ms, MAX_TIMER_MS), () => {
       const left = this.#deadline - this.#clock.now();
       if (left > 0) this.#expireIn(left);
       else this.#finish(timeout(this.#what, this.#timeoutMs));

@@ -1,6 +1,7 @@
 import { QuorateError } from "../../errors.ts";
 import { type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { MAX_TIMER_MS, timerDuration } from "../../shared/arguments/times.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { messageOf } from "../context/error-message.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
@@ -26,9 +27,9 @@ export const BACKEND: Spec<BackendOptions> = {
   ...is.SIGNAL,
   sessionTtlMs: is.numeric(
     `a number of milliseconds from ${SHORTEST_TTL_MS} to 2^31 - 1`,
-    (ms) => ms >= SHORTEST_TTL_MS && ms <= is.LONGEST_TIMER_MS,
+    (ms) => ms >= SHORTEST_TTL_MS && ms <= MAX_TIMER_MS,
   ),
-  connectTimeoutMs: is.orInfinity(is.timerDuration),
+  connectTimeoutMs: is.orInfinity(timerDuration),
   [STRICT]: true,
 };
 

@@ -7,7 +7,7 @@
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { isError } from "../../errors.ts";
-import { LONGEST_TIMER_MS } from "../../shared/arguments/times.ts";
+import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
 
 /** The server keeps the lease for at least `ttlMs` after `sentAt`. */
 export interface Validity {
@@ -61,7 +61,7 @@ export class Renewal {
   }
 
   #at(time: number, run: () => void): Scheduled {
-    return this.#clock.after(Math.min(Math.max(0, time - this.#clock.now()), LONGEST_TIMER_MS), run);
+    return this.#clock.after(Math.min(Math.max(0, time - this.#clock.now()), MAX_TIMER_MS), run);
   }
 
   #watchExpiry(): void {
@@ -81,7 +81,7 @@ export class Renewal {
     if (this.#expiry === null) this.#watchExpiry();
     const intervalMs = this.ttlMs / RENEWALS_PER_TTL;
     try {
-      const renewed = await this.#lease.renew(Math.min(intervalMs, this.heldUntil - begun, LONGEST_TIMER_MS));
+      const renewed = await this.#lease.renew(Math.min(intervalMs, this.heldUntil - begun, MAX_TIMER_MS));
       if (renewed === null || !this.#lease.check()) return;
       this.lastError = null;
       this.#renewed(renewed);

@@ -9,7 +9,7 @@
  */
 import type { Clock } from "../../environment.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
-import { LONGEST_TIMER_MS } from "../../shared/arguments/times.ts";
+import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { RECEIVE } from "./option-rules.ts";
@@ -204,7 +204,7 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
   }
 
   #keepProcessAlive(): void {
-    this.#keepAliveTimer = this.#clock.after(LONGEST_TIMER_MS, () => this.#keepProcessAlive(), true);
+    this.#keepAliveTimer = this.#clock.after(MAX_TIMER_MS, () => this.#keepProcessAlive(), true);
   }
 
   #wakeReceiver(index: number): void {

@@ -15,8 +15,6 @@ import {
 } from "./check.ts";
 import { describe } from "./describe.ts";
 
-export const LONGEST_TIMER_MS: number = 2 ** 31 - 1;
-
 /** For a value that is checked where it is encoded. */
 export const anything: Rule = nullable((value) => value);
 
@@ -153,12 +151,6 @@ export const duration: Rule = numeric("a finite number of milliseconds, 0 or mor
 export const positiveDuration: Rule = numeric(
   "a finite number of milliseconds above 0",
   (ms) => ms > 0 && ms < Infinity,
-);
-
-/** Milliseconds for a host timer, which fires at once when it overflows. */
-export const timerDuration: Rule = numeric(
-  "a number of milliseconds above 0, at most 2^31 - 1",
-  (ms) => ms > 0 && ms <= LONGEST_TIMER_MS,
 );
 
 export const timeout: Rule = numeric("a number of milliseconds, 0 or more", (ms) => ms >= 0);

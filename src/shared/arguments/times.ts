@@ -1,11 +1,17 @@
 import type { Rule } from "./check.ts";
 import * as is from "./rules.ts";
 
-/** The longest delay that `setTimeout` supports. */
-export const LONGEST_TIMER_MS: number = 2 ** 31 - 1;
+/** The longest delay that `setTimeout` supports. It replaces a longer one with 1 ms. */
+export const MAX_TIMER_MS: number = 2 ** 31 - 1;
 
 /** 100 years: due times and leases this long still fit their encodings. */
 const LONGEST_MS = 3_155_760_000_000;
+
+/** Milliseconds for a host timer, which fires at once when it overflows. */
+export const timerDuration: Rule = is.numeric(
+  "a number of milliseconds above 0, at most 2^31 - 1",
+  (ms) => ms > 0 && ms <= MAX_TIMER_MS,
+);
 
 /** How long something is kept. */
 export const period: Rule = is.numeric(

@@ -1,5 +1,6 @@
 /** What a request's header fields mean to gRPC ("Requests" in gRPC over HTTP/2), read once for all requests that have the same. */
 import { GrpcStatus } from "../../errors.ts";
+import { MAX_TIMER_MS } from "../arguments/times.ts";
 import type { Method } from "./call.ts";
 import { isGrpc } from "./content-type.ts";
 import type { Field } from "./hpack/field.ts";
@@ -85,14 +86,12 @@ export function valueOf(fields: readonly Field[], name: string): string | null {
 }
 
 const MS_PER_UNIT: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
-/** Timers that run longer would run out at once. */
-const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 /** Null if it is malformed. */
 function millisecondsOf(timeout: string): number | null {
   if (!/^\d{1,8}[HMSmun]$/.test(timeout)) return null;
   const ms = Number.parseInt(timeout, 10) * (MS_PER_UNIT[timeout.charAt(timeout.length - 1)] ?? 0);
-  return ms > LONGEST_TIMER_MS ? Number.POSITIVE_INFINITY : ms;
+  return ms > MAX_TIMER_MS ? Number.POSITIVE_INFINITY : ms;
 }
 
 /** In the words of etcd's server. */

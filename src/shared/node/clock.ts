@@ -1,15 +1,13 @@
 import { performance } from "node:perf_hooks";
 import type { Clock, Scheduled } from "../../environment.ts";
-
-/** Node calls a timer that is to run later at once. */
-const LONGEST_TIMER_MS = 2 ** 31 - 1;
+import { MAX_TIMER_MS } from "../arguments/times.ts";
 
 /** The machine's clocks. Timers do not keep the process alive, unless they are to be held. */
 export const nodeClock: Clock = {
   now: () => performance.now(),
   wallClock: () => Date.now(),
   after(delayMs: number, run: () => void, held = false): Scheduled {
-    if (delayMs > LONGEST_TIMER_MS) return afterLong(delayMs, run, held);
+    if (delayMs > MAX_TIMER_MS) return afterLong(delayMs, run, held);
     const timer = setTimeout(run, delayMs);
     if (!held) timer.unref();
     return { cancel: () => clearTimeout(timer) };
@@ -23,8 +21,8 @@ export const nodeClock: Clock = {
 /** One timer after the other. */
 function afterLong(delayMs: number, run: () => void, held: boolean): Scheduled {
   const next = (): void => {
-    timer = nodeClock.after(delayMs - LONGEST_TIMER_MS, run, held);
+    timer = nodeClock.after(delayMs - MAX_TIMER_MS, run, held);
   };
-  let timer = nodeClock.after(LONGEST_TIMER_MS, next, held);
+  let timer = nodeClock.after(MAX_TIMER_MS, next, held);
   return { cancel: () => timer.cancel() };
 }

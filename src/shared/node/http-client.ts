@@ -4,6 +4,7 @@
  */
 import { Agent, type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { type AgentOptions, Agent as SecureAgent } from "node:https";
+import { MAX_TIMER_MS } from "../arguments/times.ts";
 
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /** Shorter than the idle timeout of common proxies, so that a request rarely meets a closing connection. */
@@ -108,7 +109,7 @@ export class HttpClient {
       outgoing.on("error", fail).once("close", finish);
       outgoing.once("socket", (socket) => {
         // After an event-loop stall, a response that has already arrived is read first.
-        timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, 2 ** 31 - 1)).unref();
+        timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, MAX_TIMER_MS)).unref();
         if (options.background === true) socket.unref();
         else socket.ref();
         if (socket.connecting) socket.once(isSecure ? "secureConnect" : "connect", send);

@@ -4,7 +4,7 @@ import type { Readable } from "node:stream";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { type Spec, STRICT } from "../../../shared/arguments/check.ts";
-import * as is from "../../../shared/arguments/rules.ts";
+import { MAX_TIMER_MS, timerDuration } from "../../../shared/arguments/times.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { NO_RESUMPTION } from "../../../shared/node/http-client.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
@@ -26,8 +26,8 @@ export interface RemoteStorageOptions {
 export const DEFAULT_REQUEST_TIMEOUT_MS = 60_000;
 
 export const REMOTE: Spec<RemoteStorageOptions> = {
-  connectTimeoutMs: is.timerDuration,
-  requestTimeoutMs: is.timerDuration,
+  connectTimeoutMs: timerDuration,
+  requestTimeoutMs: timerDuration,
   tls: GRPC.tls,
   [STRICT]: true,
 };
@@ -92,7 +92,7 @@ export async function fromServer<T>(step: Promise<T>, timeoutMs: number, ctx: Op
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const expire = (): void => reject(new Error(`no response within ${timeoutMs} ms`));
   // After an event-loop stall, a response that has already arrived is read first.
-  const timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, is.LONGEST_TIMER_MS));
+  const timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, MAX_TIMER_MS));
   step.then(resolve, reject);
   try {
     return await ctx.race(promise);

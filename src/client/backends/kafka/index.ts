@@ -2,6 +2,7 @@
 import type { ConnectionOptions } from "@platformatic/kafka";
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import { messageOf } from "../../context/error-message.ts";
@@ -43,7 +44,7 @@ export async function connect(url: string | URL, given?: KafkaOptions): Promise<
     manyHosts: true,
   });
   const settings: ConnectionOptions = {
-    connectTimeout: Math.min(options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS, is.LONGEST_TIMER_MS),
+    connectTimeout: Math.min(options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS, MAX_TIMER_MS),
     ...saslOf(parsed, options),
     ...((parsed.scheme === "kafkas" || options.tls !== undefined) && tlsOf(options.tls ?? {})),
   };

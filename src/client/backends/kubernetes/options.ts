@@ -1,5 +1,6 @@
 import type { Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import { BACKEND, type BackendOptions } from "../../drivers/connect.ts";
 
 /** A holder gives up more than a second early, and needs time to renew before that. */
@@ -17,7 +18,7 @@ export interface KubernetesOptions extends BackendOptions {
 
 export const OPTIONS: Spec<KubernetesOptions> = {
   ...BACKEND,
-  sessionTtlMs: is.number(MIN_TTL_MS, is.LONGEST_TIMER_MS),
+  sessionTtlMs: is.number(MIN_TTL_MS, MAX_TIMER_MS),
   kubeconfig: is.secret(is.matching(/^[^{\n][^\n]*$/, "a path"), "the path of a kubeconfig file, not its contents"),
   context: is.nonEmptyText,
   serviceAccountDir: is.nonEmptyText,

@@ -1,5 +1,6 @@
 import { type Spec, STRICT } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { timerDuration } from "../../../shared/arguments/times.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { BACKEND, type BackendOptions } from "../../drivers/connect.ts";
 
@@ -26,7 +27,7 @@ export const RABBITMQ_OPTIONS: Spec<RabbitMqOptions> = {
   username: is.text,
   password: is.secret(is.text, "a string"),
   heartbeatMs: is.number(1_000, 65_535_000),
-  requestTimeoutMs: is.timerDuration,
+  requestTimeoutMs: timerDuration,
   maxMessageBytes: is.integer(1, 512 * 2 ** 20),
   [STRICT]: true,
 };

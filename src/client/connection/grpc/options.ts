@@ -1,5 +1,6 @@
 import { checkOptions, nested, pick, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { timerDuration } from "../../../shared/arguments/times.ts";
 import { storeErrors } from "../errors.ts";
 
 /** TLS options. Certificates and keys are the contents of PEM files, not paths. */
@@ -39,8 +40,8 @@ export interface GrpcOptions {
 export const GRPC: Spec<GrpcOptions> = {
   // JavaScript programs pass `true`, which has the effect of `{}`.
   tls: (value, call, name) => (value === true ? value : nested(TLS)(value, call, name)),
-  keepaliveTimeMs: is.timerDuration,
-  keepaliveTimeoutMs: is.timerDuration,
+  keepaliveTimeMs: timerDuration,
+  keepaliveTimeoutMs: timerDuration,
   maxResponseBytes: is.number(1, 2 ** 31 - 1),
   maxRequestBytes: is.number(1, 2 ** 31 - 1),
 };

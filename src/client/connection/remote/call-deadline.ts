@@ -1,11 +1,9 @@
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
+import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { storeErrors } from "../errors.ts";
 import type { CallOptions } from "../store.ts";
-
-/** The longest that a timer can be set to, ms. */
-export const LONGEST_TIMEOUT_MS: number = 2 ** 31 - 1;
 
 /** Calls that are under way, so that closing the store ends them. */
 export class InFlightCalls {
@@ -80,9 +78,9 @@ export class Limit {
   lastFailure: QuorateError | null = null;
 
   constructor(clock: Clock, what: string, timeoutMs: number, signal: AbortSignal | undefined, released: () => void) {
-    if (!(timeoutMs > 0 && (timeoutMs <= LONGEST_TIMEOUT_MS || timeoutMs === Number.POSITIVE_INFINITY))) {
+    if (!(timeoutMs > 0 && (timeoutMs <= MAX_TIMER_MS || timeoutMs === Number.POSITIVE_INFINITY))) {
       throw storeErrors.invalidArgument(
-        `${what}: timeoutMs is ${timeoutMs}: it must be above 0 and at most ${LONGEST_TIMEOUT_MS}`,
+        `${what}: timeoutMs is ${timeoutMs}: it must be above 0 and at most ${MAX_TIMER_MS}`,
       );
     }
     if (signal?.aborted === true) throw storeErrors.aborted(what, signal.reason);

@@ -1,6 +1,7 @@
 import type { Clock, Random } from "../../../environment.ts";
 import { checkOptions, nested, pick, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { timerDuration } from "../../../shared/arguments/times.ts";
 import type { Dialler } from "../channel.ts";
 import type { Diagnostics } from "../diagnostics.ts";
 
@@ -37,12 +38,12 @@ export interface RemoteLimits {
 }
 
 export const LIMITS: Spec<RemoteLimits> = {
-  timeoutMs: is.timerDuration,
-  dialTimeoutMs: is.timerDuration,
-  dialStaggerMs: is.timerDuration,
-  firstBackOffMs: is.timerDuration,
-  longestBackOffMs: is.timerDuration,
-  watchSilenceMs: is.timerDuration,
+  timeoutMs: timerDuration,
+  dialTimeoutMs: timerDuration,
+  dialStaggerMs: timerDuration,
+  firstBackOffMs: timerDuration,
+  longestBackOffMs: timerDuration,
+  watchSilenceMs: timerDuration,
   watchBufferBytes: is.number(1, 2 ** 31 - 1),
   watchesPerStream: is.number(1, 2 ** 31 - 1),
 };

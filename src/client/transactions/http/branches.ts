@@ -10,7 +10,7 @@
  * prepared the participant itself knows.
  */
 
-import { LONGEST_TIMER_MS } from "../../../shared/arguments/times.ts";
+import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { Branch, BranchStatus, Participant, PreparedVote, TransactionName } from "../participant.ts";
 import { branchOver, tooManyBranches } from "./errors.ts";
@@ -271,7 +271,7 @@ async function orStopped<T>(working: Promise<T>, signal: AbortSignal): Promise<T
 
 /** A timer for which no process goes on, where there are such. */
 function unheld(run: () => void, ms: number): ReturnType<typeof setTimeout> {
-  const timer = setTimeout(run, Math.min(ms, LONGEST_TIMER_MS));
+  const timer = setTimeout(run, Math.min(ms, MAX_TIMER_MS));
   if (typeof timer === "object" && "unref" in timer) timer.unref();
   return timer;
 }

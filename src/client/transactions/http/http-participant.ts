@@ -13,6 +13,7 @@ import { isError, QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { jsonValue } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { participantName } from "../names.ts";
@@ -273,7 +274,7 @@ class HttpParticipant implements Participant<HttpHandle> {
     const timestamp = now();
     const signed = { audience: this.name, path, timestamp, idempotencyKey, body };
     const signature = await this.#signatures.ofRequest(signed);
-    const limit = AbortSignal.timeout(Math.ceil(Math.min(leftMs, attemptTimeoutMs, is.LONGEST_TIMER_MS)));
+    const limit = AbortSignal.timeout(Math.ceil(Math.min(leftMs, attemptTimeoutMs, MAX_TIMER_MS)));
     let response: Response;
     let bytes: Uint8Array;
     try {

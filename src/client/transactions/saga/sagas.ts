@@ -23,7 +23,7 @@
 import { checkOptions, invalidArgument, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
 import { stringifyExact } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { period } from "../../../shared/arguments/times.ts";
+import { period, timerDuration } from "../../../shared/arguments/times.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { identifier } from "../../kv/names.ts";
@@ -51,7 +51,7 @@ export interface SagaOptions {
 }
 
 const SAGA: Spec<SagaOptions> = {
-  timeoutMs: is.orInfinity(is.timerDuration),
+  timeoutMs: is.orInfinity(timerDuration),
   keepMs: period,
   concurrency: is.positiveLimit,
   capacity: olderNameOf("concurrency"),

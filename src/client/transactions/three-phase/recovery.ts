@@ -2,6 +2,7 @@
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { timerDuration } from "../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { Closing } from "../closing.ts";
@@ -30,7 +31,7 @@ export interface ThreePhaseRecoveryOptions {
 const OPTIONS: Spec<ThreePhaseRecoveryOptions> = {
   sweepMs: is.positiveLimit,
   takeoverMs: is.duration,
-  callTimeoutMs: is.timerDuration,
+  callTimeoutMs: timerDuration,
   onError: is.callback,
 };
 

@@ -1,10 +1,8 @@
 /** The deadlines of a client's calls, on one timer: most calls are over long before, and a timer for each would cost more. */
 import type { Clock, Scheduled } from "../../../environment.ts";
+import { MAX_TIMER_MS } from "../../arguments/times.ts";
 import type { LinkedQueue } from "../http2/linked-queue.ts";
 import type { ClientCall } from "./client-call.ts";
-
-/** A timer that runs longer would run out at once. */
-const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 export class Deadlines {
   readonly #clock: Clock;
@@ -33,7 +31,7 @@ export class Deadlines {
     this.#timer?.cancel();
     this.#at = at;
     // Answers that came while this process stood still are read before anybody is told that there were none.
-    const delayMs = Math.min(Math.max(1, at - now), LONGEST_TIMER_MS);
+    const delayMs = Math.min(Math.max(1, at - now), MAX_TIMER_MS);
     this.#timer = this.#clock.after(delayMs, () => this.#clock.soon(() => this.#check()));
   }
 
