@@ -1,4 +1,6 @@
 /** One run of h2load, and what it printed as numbers. */
+
+import { parseDuration } from "../src/shared/arguments/duration.ts";
 import { output } from "../test/support/programs.ts";
 
 export interface Rung {
@@ -67,8 +69,7 @@ function parse(text: string): Measured {
 
 /** h2load's `617us`, `1.20ms` or `2.03s`. */
 function milliseconds(text: string): number {
-  const [, number, unit] = /^([\d.]+)(us|ms|s)$/.exec(text) ?? [];
-  const factor = { us: 0.001, ms: 1, s: 1000 }[unit ?? ""];
-  if (number === undefined || factor === undefined) throw new Error(`h2load printed "${text}" where a time was due`);
-  return Number(number) * factor;
+  const ms = parseDuration(text);
+  if (ms === null) throw new Error(`h2load printed "${text}" where a time was due`);
+  return ms;
 }

@@ -9,10 +9,10 @@ import type { ConnectStoreOptions } from "../client/connection/connect-store.ts"
 import type { TlsOptions } from "../client/connection/grpc/options.ts";
 import type { UserCredentials } from "../client/connection/remote/options.ts";
 import type { QuorateError } from "../errors.ts";
+import { formatDuration, parseDuration } from "../shared/arguments/duration.ts";
 import { readPemFile } from "../shared/node/pem-file.ts";
 import { BACKENDS, type BackendEntry, FEATURES } from "./backends/table.ts";
 import { type Endpoint, parseEndpoints } from "./client/endpoints.ts";
-import { formatDuration, parseDuration } from "./duration.ts";
 import { oneLine, usageError } from "./failure.ts";
 import { type Terminal, warn } from "./terminal.ts";
 

@@ -1,6 +1,6 @@
 /** How words on the command line are read: numbers, ids and times. */
 import { InvalidArgumentError, Option } from "commander";
-import { formatDuration, parseDuration } from "./duration.ts";
+import { formatDuration, parseDuration } from "../shared/arguments/duration.ts";
 
 /** For a revision, limit or other whole number. */
 export function wholeNumber(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {

@@ -2,8 +2,8 @@
 import { Readable } from "node:stream";
 import { CallFailure, type Channel, type StreamEvents } from "../../client/connection/channel.ts";
 import { GrpcStatus } from "../../errors.ts";
+import { formatDuration } from "../../shared/arguments/duration.ts";
 import type { Method } from "../../shared/wire/methods.ts";
-import { formatDuration } from "../duration.ts";
 
 /** Before its first response, a member may wait for a lost leader and then scan all its data. */
 const MIN_IDLE_MS = 60_000;

@@ -1,11 +1,11 @@
 /** `endpoint status|health|hashkv`. */
 import type { Command } from "commander";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { formatDuration } from "../../shared/arguments/duration.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { HashKVResponse, StatusResponse } from "../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";
 import type { Endpoint } from "../client/endpoints.ts";
 import { addClientOptions, withClient } from "../client-options.ts";
-import { formatDuration } from "../duration.ts";
 import { callError, oneLine } from "../failure.ts";
 import { headerJson, type JsonObject, withoutEmpty } from "../format/json.ts";
 import { hexId, plainRows, table } from "../format/table.ts";

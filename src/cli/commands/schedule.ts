@@ -1,9 +1,9 @@
 /** `schedule list|add|remove|trigger`. */
 import { type Command, Option } from "commander";
 import type { Missed, Schedule, ScheduleOptions } from "../../client/work/schedules/schedules.ts";
+import { formatDuration } from "../../shared/arguments/duration.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
-import { formatDuration } from "../duration.ts";
 import { callError, usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";
 import { table } from "../format/table.ts";

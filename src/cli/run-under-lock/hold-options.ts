@@ -1,8 +1,8 @@
 import { hostname } from "node:os";
 import type { Command } from "commander";
+import { formatDuration } from "../../shared/arguments/duration.ts";
 import { backendsHelp, type Feature } from "../backends/table.ts";
 import { example } from "../commands/help.ts";
-import { formatDuration } from "../duration.ts";
 import { usageError } from "../failure.ts";
 import { duration, durationOption } from "../parse-arguments.ts";
 

@@ -2,7 +2,7 @@
 import { engines } from "../../server/consensus/engines.ts";
 import type { MemberOptions } from "../../server/member/member-options.ts";
 import type { AutoCompaction } from "../../server/replica/compactor.ts";
-import { goDuration } from "../../shared/node/go-duration.ts";
+import { parseDuration } from "../../shared/arguments/duration.ts";
 import { clusterConfig } from "./config-cluster.ts";
 import { discoveryFlags, optionFlags } from "./flags.ts";
 import { ignoredFlag } from "./ignored-flags.ts";
@@ -111,7 +111,7 @@ function autoCompaction(read: SettingReader): AutoCompaction {
   const flag = "auto-compaction-retention";
   const { text } = read.setting(flag);
   const count = /^\+?\d+$/.test(text) ? Number(text) : null;
-  const retentionMs = count === null ? goDuration(text) : count * HOUR_MS;
+  const retentionMs = count === null ? parseDuration(text) : count * HOUR_MS;
   if (retentionMs === null)
     read.refuse(flag, "is not a valid retention period: use a number of hours or revisions, or a duration such as 30m");
   if (retentionMs === null || retentionMs <= 0) return { mode: "off" };

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import test from "node:test";
 import { fileURLToPath } from "node:url";
-import { formatDuration } from "../duration.ts";
+import { formatDuration } from "../../shared/arguments/duration.ts";
 import { type FlagKind, flags } from "./flags.ts";
 import { ignoredFlags } from "./ignored-flags.ts";
 

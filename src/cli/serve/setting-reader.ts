@@ -1,7 +1,6 @@
 /** Converts the text of settings to values. An invalid one is reported and read as the default. */
 
-import { goDuration } from "../../shared/node/go-duration.ts";
-import { formatDuration } from "../duration.ts";
+import { formatDuration, parseDuration } from "../../shared/arguments/duration.ts";
 import { parseListenUrls, parseUrls } from "../urls.ts";
 import { type Flag, flagNamed } from "./flags.ts";
 import { goBoolean, goInteger } from "./go-values.ts";
@@ -110,9 +109,9 @@ export class SettingReader {
     if (kind.type !== "duration") throw new Error(`${name} is not a duration flag`);
     const { text, inFile } = this.setting(name);
     const nanoseconds = inFile ? this.#number(name) : null;
-    const ms = nanoseconds === null ? goDuration(text) : nanoseconds / 1e6;
+    const ms = nanoseconds === null ? parseDuration(text) : nanoseconds / 1e6;
     if (ms === null) this.refuse(name, "is not a duration: add a unit, as in 500ms, 5s or 10m");
-    if (ms === null || ms <= 0) return kind.minMs === 0 ? 0 : (goDuration(fallback) ?? 0);
+    if (ms === null || ms <= 0) return kind.minMs === 0 ? 0 : (parseDuration(fallback) ?? 0);
     if (ms < 1 && nanoseconds !== null) this.warn(name, "is in nanoseconds; for another unit write it out, as in 5s");
     return this.#clamped(name, Math.ceil(ms), kind.minMs, kind.maxMs, formatDuration);
   }

@@ -1,4 +1,4 @@
-import { formatDuration } from "../duration.ts";
+import { formatDuration } from "../../shared/arguments/duration.ts";
 import { ProcessGroup } from "../run-under-lock/process-group.ts";
 
 /** From SIGTERM to SIGKILL for a command that takes too long, ms. */

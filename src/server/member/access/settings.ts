@@ -3,7 +3,7 @@ import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } fr
 import { readFileSync } from "node:fs";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { goDuration } from "../../../shared/node/go-duration.ts";
+import { parseDuration } from "../../../shared/arguments/duration.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { auditPathProblems } from "./audit-file.ts";
 import type { JwtSettings } from "./jwt-tokens.ts";
@@ -68,7 +68,7 @@ function parseAuthToken(text: string | undefined, problems: string[], logger?: L
 
 function parseJwt(options: ReadonlyMap<string, string>, report: Report): JwtSettings | null {
   const ttl = options.get("ttl") || DEFAULT_JWT_TTL;
-  const ttlMs = goDuration(ttl) ?? report(`ttl ${JSON.stringify(ttl)} is not a duration; use one such as 10m`);
+  const ttlMs = parseDuration(ttl) ?? report(`ttl ${JSON.stringify(ttl)} is not a duration; use one such as 10m`);
   const algorithm = options.get("sign-method") ?? "";
   const keyType = KEY_TYPES.get(algorithm);
   if (keyType === undefined) {
