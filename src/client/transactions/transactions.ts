@@ -22,8 +22,8 @@ import { Backoff } from "../connection/backoff.ts";
 import { tell } from "../connection/diagnostics.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
+import { Lifetime } from "../session/lifetime.ts";
 import type { SessionSource } from "../session/session.ts";
-import { Closing } from "./closing.ts";
 import { type Attempt, type Commit, twoPhaseAttempt } from "./coordinator/attempt.ts";
 import { Realm } from "./coordinator/coordinator-id.ts";
 import {
@@ -38,7 +38,7 @@ import { failedParty, type Party, partyOf } from "./coordinator/participant-adap
 import { type Recovered, Recovery } from "./coordinator/recovery.ts";
 import { Slots } from "./coordinator/slots.ts";
 import type { Ending } from "./coordinator/two-phase-run.ts";
-import { notAwaited, outcomeUnknown, transactionAborted } from "./errors.ts";
+import { closedTransactions, notAwaited, outcomeUnknown, transactionAborted } from "./errors.ts";
 import { type Begun, type GlobalTransaction, RunningTransaction } from "./global-transaction.ts";
 import { isThreePhase, KV, realmOf, validParticipant } from "./names.ts";
 import type { Branch, Participant, TransactionName } from "./participant.ts";
@@ -121,7 +121,7 @@ export class Transactions implements AsyncDisposable {
   readonly #threePhaseContext: RecoveryContext;
   readonly #sweeper: Sweeper;
   readonly #schedule: Schedule;
-  readonly #closing = new Closing();
+  readonly #lifetime = new Lifetime();
   readonly #counts = { committed: 0, aborted: 0, unknown: 0, recoveredCommitted: 0, recoveredAborted: 0 };
 
   /** @internal `q.transactions` is one. @throws QuorateError `INVALID_ARGUMENT` */
@@ -173,7 +173,7 @@ export class Transactions implements AsyncDisposable {
         this.#noteRecovered(name, outcome);
       },
     };
-    this.#sweeper = new Sweeper(this.#threePhaseContext, this.#closing);
+    this.#sweeper = new Sweeper(this.#threePhaseContext, this.#lifetime);
     this.#schedule = { sweepMs, takeoverMs, held: false };
     this.#participants.set(KV, new StoreParticipant(KV, store));
   }
@@ -200,7 +200,7 @@ export class Transactions implements AsyncDisposable {
     options = checkOptions("transaction", options, RUN);
     const { attempts = 1, timeoutMs = DEFAULT_TIMEOUT_MS, protocol = "2pc" } = options;
     const { clock, random } = this.#store;
-    using ctx = new OperationContext(clock, { ...options, timeoutMs }, this.#closing);
+    using ctx = new OperationContext(clock, { ...options, timeoutMs }, this.#lifetime);
     const endsAt = clock.now() + timeoutMs;
     const backoff = new Backoff(random);
     this.#startRecovery();
@@ -228,7 +228,7 @@ export class Transactions implements AsyncDisposable {
    */
   async recover(options?: CallOptions): Promise<Recovered> {
     options = checkOptions("transactions.recover", options, is.CALL);
-    using ctx = new OperationContext(this.#store.clock, options, this.#closing);
+    using ctx = new OperationContext(this.#store.clock, options, this.#lifetime);
     const sweeping = this.#sweeper.pass(ctx);
     const passing = this.#recovery.pass().catch(async (error: unknown) => {
       // Three-phase recovery works without the cluster, and its result must not be lost.
@@ -301,8 +301,8 @@ export class Transactions implements AsyncDisposable {
    */
   async close(options: CallOptions = {}): Promise<void> {
     const { timeoutMs = CLOSE_TIMEOUT_MS, signal } = checkOptions("transactions.close", options, is.CALL);
-    if (this.#closing.closed) return;
-    this.#closing.close();
+    if (this.#lifetime.reason !== null) return;
+    this.#lifetime.end(closedTransactions());
     const { clock } = this.#store;
     const call = { timeoutMs, ...(signal === undefined ? {} : { signal }) };
     using ctx = new OperationContext(clock, call);
@@ -318,7 +318,7 @@ export class Transactions implements AsyncDisposable {
   }
 
   #startRecovery(): void {
-    if (this.#closing.closed) return;
+    if (this.#lifetime.reason !== null) return;
     this.#recovery.start();
     this.#sweeper.start(this.#schedule);
   }

@@ -5,9 +5,10 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { timerDuration } from "../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
-import { Closing } from "../closing.ts";
+import { Lifetime } from "../../session/lifetime.ts";
 import { RESOLVE, type ResolveOptions, type TransactionView } from "../coordinator/operations.ts";
 import type { Recovered } from "../coordinator/recovery.ts";
+import { closedTransactions } from "../errors.ts";
 import { validParticipant } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import { CALL_TIMEOUT_MS, type Ports } from "./calls.ts";
@@ -40,7 +41,7 @@ export class ThreePhaseRecovery implements AsyncDisposable {
   readonly #context: RecoveryContext;
   readonly #schedule: Schedule;
   readonly #sweeper: Sweeper;
-  readonly #closing = new Closing();
+  readonly #lifetime = new Lifetime();
 
   /** @internal Use `threePhaseRecovery`. */
   constructor(
@@ -65,7 +66,7 @@ export class ThreePhaseRecovery implements AsyncDisposable {
     }
     this.#context = { clock, random, participants: byName, callTimeoutMs };
     this.#schedule = { sweepMs, takeoverMs, held: true, onError };
-    this.#sweeper = new Sweeper(this.#context, this.#closing);
+    this.#sweeper = new Sweeper(this.#context, this.#lifetime);
   }
 
   /** Recovers in the background, and keeps the process alive, until `close`. */
@@ -82,7 +83,7 @@ export class ThreePhaseRecovery implements AsyncDisposable {
     using ctx = new OperationContext(
       this.#context.clock,
       checkOptions("recovery.recover", options, is.CALL),
-      this.#closing,
+      this.#lifetime,
     );
     const { listErrors, errors, ...counts } = await ctx.raceKeepingAlive(this.#sweeper.pass(ctx));
     return { ...counts, errors: [...new Set([...listErrors, ...errors])] };
@@ -118,7 +119,7 @@ export class ThreePhaseRecovery implements AsyncDisposable {
     is.text(name, "recovery.resolve", "name");
     is.oneOf("committed", "aborted")(outcome, "recovery.resolve", "outcome");
     const checked = checkOptions("recovery.resolve", options, RESOLVE);
-    using ctx = new OperationContext(this.#context.clock, checked, this.#closing);
+    using ctx = new OperationContext(this.#context.clock, checked, this.#lifetime);
     const operations = new ThreePhaseOperations(new Directory(this.#context, ctx));
     return await ctx.raceWrite(`resolve ${name}`, () =>
       ctx.raceKeepingAlive(operations.resolve(name, outcome, checked)),
@@ -127,7 +128,7 @@ export class ThreePhaseRecovery implements AsyncDisposable {
 
   /** Stops recovery. The participants stay open. */
   async close(): Promise<void> {
-    this.#closing.close();
+    this.#lifetime.end(closedTransactions());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -138,7 +139,7 @@ export class ThreePhaseRecovery implements AsyncDisposable {
     call: CallOptions | undefined,
     action: (operations: ThreePhaseOperations) => Promise<T>,
   ): Promise<T> {
-    using ctx = new OperationContext(this.#context.clock, call, this.#closing);
+    using ctx = new OperationContext(this.#context.clock, call, this.#lifetime);
     return await ctx.raceKeepingAlive(action(new ThreePhaseOperations(new Directory(this.#context, ctx))));
   }
 }

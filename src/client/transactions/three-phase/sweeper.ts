@@ -30,22 +30,22 @@ export interface Swept extends Recovered {
 
 export class Sweeper {
   readonly #context: RecoveryContext;
-  readonly #closing: EndSignal;
+  readonly #lifetime: EndSignal;
   /** When background passes first saw each transaction that is in doubt. */
   #firstSeen = new Map<TransactionName, number>();
   #timer: Scheduled | null = null;
   #nextExpiryAt = 0;
 
-  constructor(context: RecoveryContext, closing: EndSignal) {
+  constructor(context: RecoveryContext, lifetime: EndSignal) {
     this.#context = context;
-    this.#closing = closing;
+    this.#lifetime = lifetime;
   }
 
   start(schedule: Schedule): void {
     if (this.#timer !== null) return;
     this.#nextExpiryAt = this.#context.clock.now() + EXPIRY_INTERVAL_MS;
     this.#plan(0, schedule);
-    this.#closing.onEnd(() => this.#timer?.cancel());
+    this.#lifetime.onEnd(() => this.#timer?.cancel());
   }
 
   /** Recovers every transaction in doubt now, and deletes expired records. Never rejects. */
@@ -59,7 +59,7 @@ export class Sweeper {
 
   async #backgroundPass(schedule: Schedule): Promise<void> {
     const { clock } = this.#context;
-    using ctx = new OperationContext(clock, {}, this.#closing);
+    using ctx = new OperationContext(clock, {}, this.#lifetime);
     const seen = new Map<TransactionName, number>();
     let nextDueAt = Number.POSITIVE_INFINITY;
     const isDue = (name: TransactionName): boolean => {
