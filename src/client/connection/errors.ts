@@ -22,6 +22,7 @@
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
+import { outcomeUnknown, requestAborted, requestTimeout } from "../context/errors.ts";
 
 /** What is known of an endpoint that could not be used. */
 export interface EndpointReport {
@@ -32,22 +33,9 @@ export interface EndpointReport {
 
 /** `storeErrors.closed("get")` makes the error; `what` is the call as a person would name it. */
 export const storeErrors = {
-  outcomeUnknown: (what: string, cause: Error): QuorateError =>
-    new QuorateError(
-      "OUTCOME_UNKNOWN",
-      GrpcStatus.unknown,
-      `${what} may or may not have taken effect (${cause.message}): check the current state before retrying`,
-      { cause, retryable: false },
-    ),
-  timeout: (what: string, timeoutMs: number, cause: Error | null): QuorateError =>
-    new QuorateError(
-      "TIMEOUT",
-      GrpcStatus.deadlineExceeded,
-      `${what}: no response within ${timeoutMs} ms${cause === null ? "" : ` (last error: ${cause.message})`}`,
-      { ...(cause === null ? {} : { cause }), retryable: true },
-    ),
-  aborted: (what: string, reason: unknown): QuorateError =>
-    new QuorateError("ABORTED", GrpcStatus.cancelled, `${what}: its signal was aborted`, { cause: reason }),
+  outcomeUnknown: outcomeUnknown as typeof outcomeUnknown,
+  timeout: requestTimeout as typeof requestTimeout,
+  aborted: requestAborted as typeof requestAborted,
   /** `reason`: why it is; null: as it was told. */
   closed: (what: string, reason: Error | null = null): QuorateError =>
     new QuorateError(

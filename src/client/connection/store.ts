@@ -29,14 +29,9 @@ import type {
   TxnResult,
   WatchEvent,
 } from "../../shared/wire/kv.ts";
+import type { CallOptions } from "../context/call-options.ts";
 
-/** Cancellation and timeout options, the last parameter of most calls. */
-export interface CallOptions {
-  /** Cancels the call. A write that was already sent may have been applied, and rejects with `OUTCOME_UNKNOWN`. */
-  readonly signal?: AbortSignal;
-  /** Timeout in ms from the start of the call. Requests to the store default to the store's timeout. */
-  readonly timeoutMs?: number;
-}
+export type { CallOptions };
 
 /**
  * The consistency level of a read.

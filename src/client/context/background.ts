@@ -9,8 +9,9 @@ export interface BackgroundHost {
 }
 
 /**
- * The end of what works by itself. Where it cannot go on and nobody has asked to hear of that, the promise is rejected unheard, and Node
- * ends the process with the reason: better than one that seems to work. That the store is closed is none; its program knows of that.
+ * Returns the promise that reports the end of background work. If the work fails and the application does not handle this
+ * promise, the unhandled rejection ends the process, which is safer than a process that only seems to work. A failure caused
+ * by closing the store is marked as handled, because the application closed it.
  */
 export function endedPromise(host: BackgroundHost, work: Promise<unknown>): Promise<void> {
   const end = work.then(() => undefined);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { messageOf, reasonOf } from "./error-message.ts";
 
-test("whatever is thrown has a reason that can be kept", () => {
+test("any thrown value gets a non-empty description of bounded length", () => {
   const circular: { self?: unknown } = {};
   circular.self = circular;
   const cases: readonly (readonly [unknown, string])[] = [

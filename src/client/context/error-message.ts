@@ -1,42 +1,42 @@
 import { isError } from "../../errors.ts";
 
-/** Longer than what people read; and short enough to be written beside what it is about. Characters. */
-const LONGEST = 4_096;
+/** In characters. Short enough to store with the record of the failed work. */
+const MAX_LENGTH = 4_096;
 
-/** Why something failed, as it is kept for others, never empty. Programs throw anything, and errors may quote whole pages. */
+/** Describes any thrown value for storage or logging. The result is never empty, and is truncated to `MAX_LENGTH`. */
 export function reasonOf(thrown: unknown): string {
-  return cut(inWords(thrown) || speechless(thrown));
+  return truncate(stringify(thrown) || placeholder(thrown));
 }
 
-/** `reasonOf` without the kind of error. */
+/** `reasonOf` without the name of the error class. */
 export function messageOf(thrown: unknown): string {
   if (!isError(thrown)) return reasonOf(thrown);
   try {
-    // Node says of a host with several addresses only why each of them failed.
+    // For a host with several addresses, Node throws an AggregateError with an empty message.
     const { errors = [] } = thrown as Partial<AggregateError>;
     const message: unknown = thrown.message === "" ? errors.map(messageOf).join("; ") : thrown.message;
-    return typeof message !== "string" || message === "" ? reasonOf(thrown) : cut(message);
+    return typeof message !== "string" || message === "" ? reasonOf(thrown) : truncate(message);
   } catch {
     // Validation libraries put other things in `errors`.
     return reasonOf(thrown);
   }
 }
 
-function inWords(thrown: unknown): string {
+function stringify(thrown: unknown): string {
   try {
-    // What is no error seldom has words of its own: "[object Object]" helps nobody.
+    // Other objects are shown as JSON, because `String` usually returns "[object Object]".
     if (typeof thrown !== "object" || thrown === null || isError(thrown)) return String(thrown);
     const json: string | undefined = JSON.stringify(thrown);
     return json ?? "";
   } catch {
-    return speechless(thrown);
+    return placeholder(thrown);
   }
 }
 
-function speechless(thrown: unknown): string {
+function placeholder(thrown: unknown): string {
   return `a thrown ${typeof thrown} with no printable message`;
 }
 
-function cut(words: string): string {
-  return words.length > LONGEST ? `${words.slice(0, LONGEST - 1)}…` : words;
+function truncate(text: string): string {
+  return text.length > MAX_LENGTH ? `${text.slice(0, MAX_LENGTH - 1)}…` : text;
 }

@@ -1,69 +1,114 @@
 import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
 import { test } from "node:test";
-import { MemoryWorld } from "../connection/testing/memory-world.ts";
-import { OperationContext } from "./operation-context.ts";
+import { OperationContext, tryOnceIfZeroTimeout } from "./operation-context.ts";
+import { virtualTime } from "./testing/virtual-time.ts";
 
 const never = new Promise<never>(() => undefined);
 
-test("a wait ends with whatever is first: its time, its signal, or what it depends on", async () => {
-  const world = new MemoryWorld();
-  const { clock } = world.client().store;
+test("a context ends on its timeout or its signal, whichever comes first", async () => {
+  const time = virtualTime();
+  const { clock } = time;
   using timed = new OperationContext(clock, { timeoutMs: 100 });
-  await assert.rejects(world.play(timed.race(never)), { code: "TIMEOUT", message: /after 100 ms/ });
+  await assert.rejects(time.runUntil(timed.race(never)), { code: "TIMEOUT", message: /after 100 ms/ });
   assert.equal(clock.now(), 100);
   assert.throws(() => timed.throwIfDone(), { code: "TIMEOUT" });
 
   const controller = new AbortController();
   using signalled = new OperationContext(clock, { signal: controller.signal, timeoutMs: 100 });
-  const given = signalled.race(never);
+  const pending = signalled.race(never);
   controller.abort(new Error("enough"));
-  await assert.rejects(world.play(given), (error: { code: string; cause: Error }) => {
+  await assert.rejects(time.runUntil(pending), (error: { code: string; cause: Error }) => {
     return error.code === "ABORTED" && error.cause.message === "enough";
   });
   await assert.rejects(signalled.race(Promise.resolve(1)), { code: "ABORTED" });
   using named = new OperationContext(clock, { timeoutMs: 100, what: 'lock "a"' });
-  await assert.rejects(world.play(named.race(never)), { message: /^lock "a": timed out after 100 ms/ });
+  await assert.rejects(time.runUntil(named.race(never)), { message: /^lock "a": timed out after 100 ms/ });
   assert.throws(() => new OperationContext(clock, { timeoutMs: -1 }), {
     code: "INVALID_ARGUMENT",
     message: /timeoutMs is -1/,
   });
 });
 
-test("what is done in time is given, and a process that was paused learns that its time is over", async () => {
-  const world = new MemoryWorld();
-  const { store, process } = world.client();
-  using ctx = new OperationContext(store.clock, { timeoutMs: 1_000 });
-  assert.equal(await world.play(ctx.race(Promise.resolve(7))), 7);
+test("race returns a timely result; after a process pause the deadline applies before the timer fires", async () => {
+  const time = virtualTime();
+  const { clock, process } = time;
+  using ctx = new OperationContext(clock, { timeoutMs: 1_000 });
+  assert.equal(await time.runUntil(ctx.race(Promise.resolve(7))), 7);
   assert.equal(ctx.callOptions().timeoutMs, 1_000);
   process.pause();
-  await world.pass(2_000);
+  await time.advance(2_000);
   assert.equal(ctx.signal.aborted, false, "no timer could run");
   assert.ok(ctx.isDone);
-  assert.throws(() => ctx.callOptions(), { code: "TIMEOUT" }, "a store refuses a call that has no time");
+  assert.throws(() => ctx.callOptions(), { code: "TIMEOUT" }, "a store rejects a timeout of 0");
   await assert.rejects(ctx.race(Promise.resolve(7)), { code: "TIMEOUT" });
 });
 
-test("a time longer than any timer is waited for in pieces", async () => {
-  const world = new MemoryWorld();
-  const { clock } = world.client().store;
+test("a timeout above the timer limit uses several timers", async () => {
+  const time = virtualTime();
+  const { clock } = time;
   using ctx = new OperationContext(clock, { timeoutMs: 2 ** 32 });
-  assert.equal(ctx.callOptions().timeoutMs, 2 ** 31 - 1, "a store takes no longer one");
-  await world.pass(2 ** 31);
+  assert.equal(ctx.callOptions().timeoutMs, 2 ** 31 - 1, "a store rejects a longer timeout");
+  await time.advance(2 ** 31);
   assert.equal(ctx.isDone, false);
-  await world.pass(2 ** 31);
+  await time.advance(2 ** 31);
   assert.ok(ctx.signal.aborted);
 });
 
-test("a wait that depends on another ends with it, and one that began too late at once", async () => {
-  const world = new MemoryWorld();
-  const { clock } = world.client().store;
+test("a context ends with its parent, immediately if the parent has already ended", async () => {
+  const time = virtualTime();
+  const { clock } = time;
   const controller = new AbortController();
   using outerCtx = new OperationContext(clock, { signal: controller.signal });
   using part = new OperationContext(clock, {}, outerCtx);
-  const given = [part.race(never), part.race(never)];
+  const pending = [part.race(never), part.race(never)];
   controller.abort();
-  for (const one of given) await assert.rejects(world.play(one), { code: "ABORTED" });
+  for (const one of pending) await assert.rejects(time.runUntil(one), { code: "ABORTED" });
   assert.equal(part.signal.reason, outerCtx.signal.reason);
   using late = new OperationContext(clock, {}, outerCtx);
   assert.throws(() => late.throwIfDone(), { code: "ABORTED" });
+});
+
+test("raceWrite reports OUTCOME_UNKNOWN once the write is sent, and sends nothing after the end", async () => {
+  const time = virtualTime();
+  using ctx = new OperationContext(time.clock, { timeoutMs: 100 });
+  await assert.rejects(time.runUntil(ctx.raceWrite("put", () => never)), { code: "OUTCOME_UNKNOWN" });
+  await assert.rejects(
+    ctx.raceWrite("put", () => assert.fail("the write was sent")),
+    { code: "TIMEOUT" },
+  );
+});
+
+test("with a timeout of 0, beforeBlocking in a child context ends the whole operation", () => {
+  const { clock } = virtualTime();
+  using parent = new OperationContext(clock, tryOnceIfZeroTimeout({ timeoutMs: 0, what: "lock" }));
+  using child = new OperationContext(clock, {}, parent);
+  assert.equal(child.isDone, false);
+  assert.throws(() => child.beforeBlocking(), { code: "TIMEOUT", message: /^lock: timed out after 0 ms/ });
+  assert.equal(child.reason, parent.reason);
+  assert.ok(parent.isDone);
+});
+
+test("release detaches a context from its timer, signal and parent", async () => {
+  const time = virtualTime();
+  const { signal } = new AbortController();
+  using parent = new OperationContext(time.clock, { timeoutMs: 50 });
+  const ctx = new OperationContext(time.clock, { signal, timeoutMs: 100 }, parent);
+  ctx.release();
+  await time.advance(200);
+  assert.ok(parent.isDone);
+  assert.equal(ctx.reason, null);
+  assert.deepEqual(getEventListeners(signal, "abort"), []);
+});
+
+test("a context without a timeout sets no timer, and creates its AbortController on first use", async (t) => {
+  const { clock } = virtualTime();
+  const after = t.mock.method(clock, "after");
+  const controller = t.mock.method(globalThis, "AbortController");
+  using ctx = new OperationContext(clock);
+  await ctx.race(Promise.resolve());
+  assert.equal(controller.mock.callCount(), 0);
+  assert.equal(ctx.callOptions().signal, ctx.signal);
+  assert.equal(controller.mock.callCount(), 1);
+  assert.equal(after.mock.callCount(), 0);
 });

@@ -1,28 +1,28 @@
 /**
- * How long a caller waits: until its signal, its time, or the end of something that it depends on. One `OperationContext` covers a
- * whole operation of many calls; whatever ends it first is what the operation is rejected with.
+ * The deadline and cancellation scope of an operation, like Go's `context.Context`. A context ends when its timeout
+ * expires, its signal is aborted, or one of its parents ends. The first of these is the operation's error.
  *
- *     using wait = new Wait(store.clock, options);
- *     await wait.for(store.range(request, wait.call()));
+ *     using ctx = new OperationContext(store.clock, options);
+ *     await ctx.race(store.range(request, ctx.callOptions()));
  */
 
 import type { Clock } from "../../environment.ts";
 import type { ErrorCode } from "../../error-codes.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { QuorateError } from "../../errors.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
-import { storeErrors } from "../connection/errors.ts";
-import type { CallOptions } from "../connection/store.ts";
+import type { CallOptions } from "./call-options.ts";
+import { operationAborted, operationTimeout, outcomeUnknown, requestAborted, requestTimeout } from "./errors.ts";
 import { Listeners } from "./listeners.ts";
 
-/** Something that ends once, like a session. */
+/** Something that ends once, such as a session. */
 export interface EndSignal {
-  /** Calls `handle` with the reason when it ends, at once if it has ended; the result takes that back. */
-  onEnd(handle: (reason: QuorateError) => void): () => void;
+  /** Calls `listener` with the reason on the end, or immediately if it has ended. Returns a function that removes it. */
+  onEnd(listener: (reason: QuorateError) => void): () => void;
 }
 
 export interface ContextOptions extends CallOptions {
-  /** What is waited for, for people: `lock "invoice/42"`. */
+  /** Names the operation in error messages: `lock "invoice/42"`. */
   readonly what?: string | undefined;
   /** Makes `beforeBlocking` throw. */
   readonly nonBlocking?: boolean;
@@ -37,111 +37,141 @@ export function tryOnceIfZeroTimeout(options: ContextOptions = {}): ContextOptio
 }
 
 export class OperationContext implements EndSignal, Disposable {
+  /** The error of a request's last failed attempt. It becomes the cause of the request's `TIMEOUT`. */
+  lastFailure: QuorateError | null = null;
   readonly #clock: Clock;
-  readonly #what: string;
+  readonly #what: string | undefined;
   readonly #timeoutMs: number;
   readonly #deadline: number;
-  /** This wait or the enclosing one, if it is non-blocking. */
+  /** This context or the enclosing one, if it is non-blocking. */
   readonly #nonBlocking: OperationContext | null;
-  readonly #undo: (() => void)[] = [];
-  /** Told when it is over: who waits now. */
-  readonly #waiting = new Listeners();
-  /** Made when somebody asks for a signal: most who wait need none, and one costs as much as a small call. */
+  readonly #cleanups: (() => void)[] = [];
+  readonly #listeners = new Listeners();
+  /** Created on first use: most operations need no signal, and one costs as much as a small call. */
   #controller: AbortController | null = null;
-  #end: QuorateError | null = null;
+  #reason: QuorateError | null = null;
+  #isRequest = false;
 
   /**
-   * @param options the caller's
-   * @param endings what it depends on beside
-   * @throws QuorateError `INVALID_ARGUMENT` if the time is not a number of milliseconds
+   * Returns the context of one request to a server, including its retries. It differs from an operation's in three ways:
+   * - Its errors are `requestTimeout` and `requestAborted`.
+   * - Only its timer expires it, never a clock reading. Retry loops rely on `reason` being set whenever `race` gives up.
+   * - It releases itself when it ends.
+   *
+   * @param options `signal` must not be aborted yet, and `timeoutMs` is at most `MAX_TIMER_MS`
+   * @param onRelease called once, when the context is released
+   */
+  static forRequest(clock: Clock, options: ContextOptions, onRelease: () => void): OperationContext {
+    const ctx = new OperationContext(clock, options);
+    ctx.#isRequest = true;
+    ctx.#cleanups.push(onRelease);
+    return ctx;
+  }
+
+  /**
+   * @param parents the context ends when any of them does
+   * @throws QuorateError `INVALID_ARGUMENT` if `timeoutMs` is not a number of milliseconds
    */
   constructor(
     clock: Clock,
     { signal, timeoutMs, what, nonBlocking }: ContextOptions = {},
-    ...endSignals: readonly EndSignal[]
+    ...parents: readonly EndSignal[]
   ) {
     this.#clock = clock;
-    this.#what = what === undefined ? "" : `${what}: `;
-    if (timeoutMs !== undefined) timeoutMs = is.timeout(timeoutMs, what ?? "call", "timeoutMs");
-    const inherited = endSignals[0] instanceof OperationContext ? endSignals[0].#nonBlocking : null;
+    this.#what = what;
+    if (timeoutMs !== undefined) timeoutMs = is.timeout(timeoutMs, this.what, "timeoutMs");
+    const inherited = parents[0] instanceof OperationContext ? parents[0].#nonBlocking : null;
     this.#nonBlocking = nonBlocking === true ? this : inherited;
     this.#timeoutMs = timeoutMs ?? Number.POSITIVE_INFINITY;
     this.#deadline = timeoutMs === undefined ? this.#timeoutMs : clock.now() + timeoutMs;
     if (signal !== undefined) this.#follow(signal);
-    for (const endSignal of endSignals) this.#undo.push(endSignal.onEnd((reason) => this.#finish(reason)));
+    for (const parent of parents) this.#cleanups.push(parent.onEnd((reason) => this.cancel(reason)));
     if (timeoutMs !== undefined) this.#expireIn(timeoutMs);
   }
 
-  /** Aborted with a `QuorateError` when it is over. */
+  /** The operation's name, for error messages. */
+  get what(): string {
+    return this.#what ?? "call";
+  }
+
+  /** Aborted with `reason` when the context ends. */
   get signal(): AbortSignal {
     if (this.#controller === null) {
       this.#controller = new AbortController();
-      if (this.#end !== null) this.#controller.abort(this.#end);
+      if (this.#reason !== null) this.#controller.abort(this.#reason);
     }
     return this.#controller.signal;
   }
 
-  /** So that one wait can depend on another. */
-  onEnd(handle: (reason: QuorateError) => void): () => void {
-    if (this.#end === null) return this.#waiting.add(handle);
-    handle(this.#end);
+  /** The error that ended the context, or null. Unlike `isDone`, it reflects a timeout only once the timer has fired. */
+  get reason(): QuorateError | null {
+    return this.#reason;
+  }
+
+  /** Whether the context has ended or an operation's deadline has passed. After a process pause, the timer fires late. */
+  get isDone(): boolean {
+    return this.#reason !== null || (!this.#isRequest && this.remainingMs === 0);
+  }
+
+  /** The time until the deadline: 0 once it has passed, and infinite without a timeout. */
+  get remainingMs(): number {
+    if (this.#deadline === Number.POSITIVE_INFINITY) return this.#deadline;
+    return Math.max(0, this.#deadline - this.#clock.now());
+  }
+
+  onEnd(listener: (reason: QuorateError) => void): () => void {
+    if (this.#reason === null) return this.#listeners.add(listener);
+    listener(this.#reason);
     return () => undefined;
   }
 
-  get isDone(): boolean {
-    return this.#end !== null || (this.#deadline !== Number.POSITIVE_INFINITY && this.#clock.now() >= this.#deadline);
-  }
-
   /**
-   * Options for one of the operation's calls, with what is left of its time.
-   * @throws QuorateError what ended it: no store can be given a time that is over, whose timer has not run yet
+   * Returns the options for one of the operation's calls: the context's signal and remaining time.
+   * @throws QuorateError if the deadline has passed, because a store rejects a timeout of 0
    */
   callOptions(): CallOptions {
     if (this.#deadline === Number.POSITIVE_INFINITY) return { signal: this.signal };
-    const leftMs = this.#deadline - this.#clock.now();
-    if (leftMs <= 0) this.throwIfDone();
-    return { signal: this.signal, timeoutMs: Math.min(leftMs, MAX_TIMER_MS) };
+    const { remainingMs } = this;
+    if (remainingMs === 0) throw this.#reason ?? this.#timeoutError();
+    return { signal: this.signal, timeoutMs: Math.min(remainingMs, MAX_TIMER_MS) };
   }
 
-  /** @throws QuorateError what ended it */
+  /** @throws QuorateError the error that ended the context */
   throwIfDone(): void {
-    if (this.#end !== null) throw this.#end;
-    if (this.isDone) throw timeout(this.#what, this.#timeoutMs);
+    if (this.isDone) throw this.#reason ?? this.#timeoutError();
   }
 
   /** Call before waiting for another client. @throws QuorateError `TIMEOUT` if the caller asked for a single attempt */
   beforeBlocking(): void {
     const root = this.#nonBlocking;
     if (root === null) return;
-    root.#finish(timeout(root.#what, 0));
+    root.cancel(operationTimeout(root.#what, 0));
     root.throwIfDone();
   }
 
-  /** What `promise` gives, unless the wait is over before. A promise that is left alone may reject unheard. */
+  /** Settles as `promise` does, or rejects as soon as the context ends. A later rejection of `promise` is ignored. */
   race<T>(promise: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const forget = this.#waiting.add(reject);
+      const removeListener = this.#listeners.add(reject);
       promise.then(
         (value) => {
-          forget();
+          removeListener();
           resolve(value);
         },
         (error: unknown) => {
-          forget();
-          // A call that was given up says so in its own words.
-          reject(this.#end ?? error);
+          removeListener();
+          // The context's reason takes precedence over the error of a call that it cancelled.
+          reject(this.#reason ?? error);
         },
       );
-      try {
-        this.throwIfDone();
-      } catch (error) {
-        forget();
-        reject(error);
+      if (this.isDone) {
+        removeListener();
+        reject(this.#reason ?? this.#timeoutError());
       }
     });
   }
 
-  /** As `for`, for a write. `TIMEOUT` and `ABORTED` mean "no effect", so once it is sent they become `OUTCOME_UNKNOWN`. */
+  /** `race` for a write. `TIMEOUT` and `ABORTED` mean "no effect", so once it is sent they become `OUTCOME_UNKNOWN`. */
   async raceWrite<T>(what: string, send: () => Promise<T>): Promise<T> {
     this.throwIfDone();
     const sent = send();
@@ -149,70 +179,70 @@ export class OperationContext implements EndSignal, Disposable {
       return await this.race(sent);
     } catch (error) {
       if (!this.isDone || hasCode(error, "OUTCOME_UNKNOWN")) throw error;
-      throw storeErrors.outcomeUnknown(what, error as Error);
+      throw outcomeUnknown(what, error as Error);
     }
   }
 
-  /** A pause within the operation: it keeps the process alive unless `background` is set. */
+  /** `race` that keeps the process alive, for a promise that only unreferenced timers or sockets can settle. */
+  raceKeepingAlive<T>(promise: Promise<T>): Promise<T> {
+    const timer = this.#clock.after(MAX_TIMER_MS, () => undefined, true);
+    return this.race(promise).finally(() => timer.cancel());
+  }
+
+  /** Waits for `ms`, or rejects when the context ends. Keeps the process alive unless `background` is set. */
   sleep(ms: number, { background = false }: { readonly background?: boolean } = {}): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = this.#clock.after(ms, resolve, !background);
     return this.race(promise).finally(() => timer.cancel());
   }
 
-  /** As `for`, where only something in the background can bring it about, which does not keep the process from ending. */
-  raceKeepingAlive<T>(promise: Promise<T>): Promise<T> {
-    const timer = this.#clock.after(MAX_TIMER_MS, () => undefined, true);
-    return this.race(promise).finally(() => timer.cancel());
+  /** Ends the context with `reason`, unless it has already ended. */
+  cancel(reason: QuorateError): void {
+    if (this.#reason !== null) return;
+    this.#reason = reason;
+    if (this.#isRequest) this.release();
+    // Calls in flight are aborted before the listeners run.
+    this.#controller?.abort(reason);
+    for (const listener of this.#listeners.take()) listener(reason);
+  }
+
+  /** Cancels the timer, and detaches from the signal and the parents. Does not end the context. Idempotent. */
+  release(): void {
+    for (const cleanup of this.#cleanups.splice(0)) cleanup();
   }
 
   [Symbol.dispose](): void {
-    for (const undo of this.#undo.splice(0)) undo();
-  }
-
-  #finish(reason: QuorateError): void {
-    if (this.#end !== null) return;
-    this.#end = reason;
-    // The calls first: what they are rejected with then counts for nothing.
-    this.#controller?.abort(reason);
-    for (const giveUp of this.#waiting.take()) giveUp(reason);
+    this.release();
   }
 
   #follow(signal: AbortSignal): void {
-    const abort = (): void => this.#finish(reasonOf(this.#what, signal));
+    const abort = (): void => this.cancel(this.#abortError(signal.reason));
     if (signal.aborted) return abort();
     signal.addEventListener("abort", abort, { once: true });
-    this.#undo.push(() => signal.removeEventListener("abort", abort));
+    this.#cleanups.push(() => signal.removeEventListener("abort", abort));
   }
 
   #expireIn(ms: number): void {
-    // Longer than a timer takes: in pieces.
     const timer = this.#clock.after(Math.min(ms, MAX_TIMER_MS), () => {
-      const left = this.#deadline - this.#clock.now();
-      if (left > 0) this.#expireIn(left);
-      else this.#finish(timeout(this.#what, this.#timeoutMs));
+      // Time remains if the timeout is longer than one timer, or if the timer fired early.
+      if (this.#isRequest || this.remainingMs === 0) this.cancel(this.#timeoutError());
+      else this.#expireIn(this.remainingMs);
     });
-    this.#undo.push(() => timer.cancel());
+    this.#cleanups.push(() => timer.cancel());
+  }
+
+  #timeoutError(): QuorateError {
+    return this.#isRequest
+      ? requestTimeout(this.what, this.#timeoutMs, this.lastFailure)
+      : operationTimeout(this.#what, this.#timeoutMs);
+  }
+
+  #abortError(reason: unknown): QuorateError {
+    return this.#isRequest ? requestAborted(this.what, reason) : operationAborted(this.#what, reason);
   }
 }
 
-function reasonOf(what: string, signal: AbortSignal): QuorateError {
-  if (signal.reason instanceof QuorateError) return signal.reason;
-  return new QuorateError("ABORTED", GrpcStatus.cancelled, `${what}aborted by the caller's signal`, {
-    cause: signal.reason,
-  });
-}
-
-function timeout(what: string, timeoutMs: number): QuorateError {
-  return new QuorateError(
-    "TIMEOUT",
-    GrpcStatus.deadlineExceeded,
-    `${what}timed out after ${timeoutMs} ms: raise timeoutMs, or retry later`,
-    { retryable: true },
-  );
-}
-
-/** Whether an error says that the same call may succeed later, and had no effect now. */
+/** Whether the failed call had no effect and may succeed if it is retried. */
 export function isRetryable(error: unknown): boolean {
   return error instanceof QuorateError && error.retryable && error.code !== "OUTCOME_UNKNOWN";
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { connectWithin } from "./connect.ts";
+import { connectWithTimeout } from "./connect.ts";
 import { authFailed } from "./errors.ts";
 import { parseUrl } from "./url.ts";
 
@@ -56,7 +56,7 @@ test("an unusable URL is rejected by cause, without its secrets", () => {
 test("a connection that opens after the timeout is closed", async () => {
   const opened = Promise.withResolvers<{ close(): void }>();
   await assert.rejects(
-    connectWithin("X", { connectTimeoutMs: 1 }, () => opened.promise),
+    connectWithTimeout("X", { connectTimeoutMs: 1 }, () => opened.promise),
     { code: "UNAVAILABLE", message: /X: no response within 1 ms/ },
   );
   await new Promise<void>((close) => opened.resolve({ close }));
@@ -64,7 +64,7 @@ test("a connection that opens after the timeout is closed", async () => {
 
 test("a failed connection names its cause", async () => {
   const failing = (error: Error, options = {}): Promise<unknown> =>
-    connectWithin("X", { connectTimeoutMs: Infinity, ...options }, () => Promise.reject(error));
+    connectWithTimeout("X", { connectTimeoutMs: Infinity, ...options }, () => Promise.reject(error));
   await assert.rejects(failing(new Error("ECONNREFUSED")), { code: "UNAVAILABLE", message: /X: ECONNREFUSED/ });
   await assert.rejects(failing(authFailed("wrong password")), { code: "AUTH_FAILED" });
   await assert.rejects(failing(new Error("unused"), { signal: AbortSignal.abort() }), { code: "ABORTED" });

@@ -39,7 +39,7 @@ export const BACKEND: Spec<BackendOptions> = {
  * @param open must close its sockets if it fails or `ctx` ends. `note` records a cause to report on timeout
  * @throws QuorateError `UNAVAILABLE`, `ABORTED`, or the one that `open` threw
  */
-export async function connectWithin<T extends { close(ctx: OperationContext): unknown }>(
+export async function connectWithTimeout<T extends { close(ctx: OperationContext): unknown }>(
   target: string,
   { connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS, signal }: Pick<BackendOptions, "connectTimeoutMs" | "signal">,
   open: (ctx: OperationContext, note: (cause: unknown) => void) => Promise<T>,

@@ -22,10 +22,10 @@ export function clusterContext(store: Store, options: ContextOptions = {}): Oper
   const policy = options.timeoutMs === undefined && options.signal === undefined ? policies.get(store) : undefined;
   if (policy === undefined || policy === Number.POSITIVE_INFINITY) return new OperationContext(store.clock, options);
   if (typeof policy === "number") return new OperationContext(store.clock, { ...options, timeoutMs: policy });
-  return new MonitoredWait(store, options, policy);
+  return new MonitoredContext(store, options, policy);
 }
 
-class MonitoredWait extends OperationContext {
+class MonitoredContext extends OperationContext {
   #monitor: StallMonitor | null;
 
   constructor(store: Store, options: ContextOptions, monitor: StallMonitor) {
@@ -34,8 +34,8 @@ class MonitoredWait extends OperationContext {
     monitor.begin();
   }
 
-  override [Symbol.dispose](): void {
-    super[Symbol.dispose]();
+  override release(): void {
+    super.release();
     this.#monitor?.end();
     this.#monitor = null;
   }

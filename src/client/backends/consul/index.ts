@@ -2,7 +2,7 @@
 import type { CoordinationClient, CounterProvider, SemaphoreProvider } from "../../coordination/interfaces.ts";
 import type { ServiceDiscovery } from "../../discovery/registry/discovery.ts";
 import { createClient } from "../../drivers/client.ts";
-import { connectWithin } from "../../drivers/connect.ts";
+import { connectWithTimeout } from "../../drivers/connect.ts";
 import type { Backend } from "../../drivers/driver.ts";
 import { ConsulApi } from "./api.ts";
 import { consulCapabilities } from "./capabilities.ts";
@@ -39,7 +39,7 @@ export async function connect(url: string | URL, options?: ConsulOptions): Promi
   const { agents } = settings.api;
   const api = new ConsulApi(settings.api);
   try {
-    await connectWithin(`Consul at ${agents.join(", ")}`, settings.options, async (ctx, note) => {
+    await connectWithTimeout(`Consul at ${agents.join(", ")}`, settings.options, async (ctx, note) => {
       await selectAgent(api, agents, ctx, note);
       return api;
     });

@@ -7,7 +7,7 @@ import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
-import { BACKEND, connectWithin, DEFAULT_CONNECT_TIMEOUT_MS, DEFAULT_TTL_MS } from "../../drivers/connect.ts";
+import { BACKEND, connectWithTimeout, DEFAULT_CONNECT_TIMEOUT_MS, DEFAULT_TTL_MS } from "../../drivers/connect.ts";
 import { type ParsedUrl, parseUrl } from "../../drivers/url.ts";
 import { Client } from "./client.ts";
 import { Cluster } from "./cluster.ts";
@@ -49,13 +49,13 @@ export async function connect(url: string | URL, given?: KafkaOptions): Promise<
     ...((parsed.scheme === "kafkas" || options.tls !== undefined) && tlsOf(options.tls ?? {})),
   };
   const cluster = new Cluster(await loadKafka(), parsed.hosts, settings);
-  return await connectWithin(`Kafka at ${parsed.redacted}`, options, async (ctx) => {
+  return await connectWithTimeout(`Kafka at ${parsed.redacted}`, options, async (ctx) => {
     try {
       await ctx.race(cluster.probe());
       return new Client(cluster, options.sessionTtlMs ?? DEFAULT_TTL_MS);
     } catch (error) {
       cluster.close(clientClosed());
-      // connectWithin adds the target and the remedy to a plain error.
+      // connectWithTimeout adds the target and the remedy to a plain error.
       throw hasCode(error, "UNAVAILABLE") ? new Error(messageOf(error), { cause: error }) : error;
     }
   });

@@ -4,7 +4,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { loadPeer } from "../../../shared/node/peer-dependency.ts";
 import type { CoordinationClient } from "../../coordination/interfaces.ts";
 import { createClient } from "../../drivers/client.ts";
-import { connectWithin, DEFAULT_TTL_MS } from "../../drivers/connect.ts";
+import { connectWithTimeout, DEFAULT_TTL_MS } from "../../drivers/connect.ts";
 import { parseUrl } from "../../drivers/url.ts";
 import { checkAccess } from "./access.ts";
 import { Api } from "./api.ts";
@@ -50,7 +50,7 @@ export async function connect(url: string | URL, options?: KubernetesOptions): P
   const library = await loadPeer<ClientLibrary>("@kubernetes/client-node");
   const config = loadConfig(library, { context: parameters["context"], ...checked });
   const namespace = named ?? NAMESPACE(config.namespace ?? "default", "connect", `the namespace of ${config.source}`);
-  const backend = await connectWithin(`Kubernetes at ${config.cluster.server}`, checked, async (ctx, note) => {
+  const backend = await connectWithTimeout(`Kubernetes at ${config.cluster.server}`, checked, async (ctx, note) => {
     const api = new Api(library, config);
     try {
       if (config.user.exec) note(new Error(`no response from the server, or from the exec plugin of ${config.source}`));

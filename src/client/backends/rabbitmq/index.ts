@@ -1,7 +1,7 @@
 /** `quorate/rabbitmq`: message queues on RabbitMQ's quorum queues. */
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { connectWithin } from "../../drivers/connect.ts";
+import { connectWithTimeout } from "../../drivers/connect.ts";
 import { BROKER_QUEUE } from "../../drivers/messages/option-rules.ts";
 import { type Codec, plain } from "../../kv/codec.ts";
 import type { MessageQueue, MessageQueueOptions, QueueProvider } from "../../work/interfaces.ts";
@@ -28,7 +28,11 @@ export interface RabbitMqClient extends QueueProvider, AsyncDisposable {
 export async function connect(url: string | URL, options?: RabbitMqOptions): Promise<RabbitMqClient> {
   options = checkOptions("connect", options, RABBITMQ_OPTIONS);
   const dialer = new Dialer(url, options);
-  const broker = new Broker(dialer, await connectWithin(dialer.target, options, (ctx) => dialer.dial(ctx)), options);
+  const broker = new Broker(
+    dialer,
+    await connectWithTimeout(dialer.target, options, (ctx) => dialer.dial(ctx)),
+    options,
+  );
   const contexts = new Map<string, QueueContext>();
   return {
     queue<In, Out>(name: string, given?: MessageQueueOptions & { codec?: Codec<In, Out> }): MessageQueue<In, Out> {

@@ -12,7 +12,7 @@ import { createClient } from "../../drivers/client.ts";
 import {
   BACKEND,
   type BackendOptions,
-  connectWithin,
+  connectWithTimeout,
   DEFAULT_CONNECT_TIMEOUT_MS,
   DEFAULT_TTL_MS,
 } from "../../drivers/connect.ts";
@@ -84,7 +84,7 @@ export async function connect(url: string | URL, options?: ZooKeeperOptions): Pr
     ttlMs: options.sessionTtlMs ?? DEFAULT_TTL_MS,
     connectTimeoutMs: options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
   });
-  await connectWithin(`ZooKeeper at ${parsed.redacted}`, options, (ctx, note) => backend.open(ctx, note));
+  await connectWithTimeout(`ZooKeeper at ${parsed.redacted}`, options, (ctx, note) => backend.open(ctx, note));
   const { ttlMs } = backend.session();
   if (ttlMs !== Math.ceil(options.sessionTtlMs ?? ttlMs)) {
     const message = `ZooKeeper granted a session timeout of ${ttlMs} ms, not ${options.sessionTtlMs}: change sessionTtlMs, or the server's minSessionTimeout or maxSessionTimeout`;

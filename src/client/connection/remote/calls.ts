@@ -9,12 +9,12 @@ import type { Clock, Random } from "../../../environment.ts";
 import { isError, type QuorateError } from "../../../errors.ts";
 import type { ResponseHeader } from "../../../shared/wire/kv.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { Backoff } from "../backoff.ts";
 import { CallFailure } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
 import { withQuotaRemedy } from "../no-space.ts";
 import { explainOversize } from "../request-size.ts";
-import type { Limit } from "./call-deadline.ts";
 import { verdictOf } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
@@ -53,8 +53,8 @@ export interface CallKind {
 
 export const WRITE: CallKind = { isRead: false, needsLeader: true, isCurrent: true };
 
-/** One attempt: it rejects with a `CallFailure`, after `timeoutMs` at the latest, or at once when `limit` is over. */
-export type Attempt<T> = (connected: Connected, token: string, timeoutMs: number, ctx: Limit) => Promise<T>;
+/** One attempt: it rejects with a `CallFailure`, after `timeoutMs` at the latest, or at once when `ctx` is over. */
+export type Attempt<T> = (connected: Connected, token: string, timeoutMs: number, ctx: OperationContext) => Promise<T>;
 
 export interface Answer<T> {
   readonly response: T;
@@ -74,7 +74,7 @@ export class Calls {
     method: Method<Request, Response>,
     request: Request,
     kind: CallKind,
-    ctx: Limit,
+    ctx: OperationContext,
   ): Promise<Answer<Response>> {
     const answer = await this.attempt<Response>(kind, ctx, ({ channel }, token, timeoutMs, { signal }) =>
       channel.call(method, request, { timeoutMs, signal, metadata: metadataOf(token, kind.needsLeader) }),
@@ -88,7 +88,7 @@ export class Calls {
   }
 
   /** What any exchange with a member goes by, however it is made. */
-  async attempt<T>(kind: CallKind, ctx: Limit, make: Attempt<T>): Promise<Answer<T>> {
+  async attempt<T>(kind: CallKind, ctx: OperationContext, make: Attempt<T>): Promise<Answer<T>> {
     const { members, credentials, clock, random, limits, retried } = this.#options;
     const backOff = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
     const tried = new Set<Member>();
@@ -137,7 +137,7 @@ export class Calls {
       // There are others yet. The same one twice: the others cannot be reached.
       if (!again && tried.size < members.size) continue;
       tried.clear();
-      await ctx.sleep(backOff.next()).catch((error: unknown) => {
+      await ctx.sleep(backOff.next(), { background: true }).catch((error: unknown) => {
         throw overdue(ctx, error);
       });
     }
@@ -147,20 +147,20 @@ export class Calls {
    * How long this attempt may take. A read leaves half of its time to other members: one that is frozen does not
    * answer at all. A write has only this.
    */
-  #attemptMs({ isRead }: Pick<CallKind, "isRead">, ctx: Limit, tried: number): number {
-    const { remainingMs: leftMs } = ctx;
-    const halfMs = leftMs / 2;
+  #attemptMs({ isRead }: Pick<CallKind, "isRead">, ctx: OperationContext, tried: number): number {
+    const { remainingMs } = ctx;
+    const halfMs = remainingMs / 2;
     const isLast = !isRead || tried + 1 >= this.#options.members.size || halfMs < LEAST_ATTEMPT_MS;
-    return Math.max(1, isLast ? leftMs : halfMs);
+    return Math.max(1, isLast ? remainingMs : halfMs);
   }
 
   /** A login can be repeated, like a read. */
-  #loginMs(ctx: Limit, tried: number): number {
+  #loginMs(ctx: OperationContext, tried: number): number {
     const attemptMs = this.#attemptMs({ isRead: true }, ctx, tried);
     return Math.max(MIN_LOGIN_MS, Number.isFinite(attemptMs) ? attemptMs : this.#options.limits.timeoutMs);
   }
 
-  #broken(ctx: Limit, error: unknown): QuorateError {
+  #broken(ctx: OperationContext, error: unknown): QuorateError {
     const cause = isError(error) ? error : new Error(String(error));
     return storeErrors.outcomeUnknown(ctx.what, cause);
   }
@@ -179,12 +179,12 @@ export function metadataOf(token: string, needsLeader: boolean): Readonly<Record
 }
 
 /** The caller gave it up: that says nothing about the member. */
-function isGivenUp({ reason: over }: Limit): boolean {
-  return over !== null && over.code !== "TIMEOUT";
+function isGivenUp({ reason }: OperationContext): boolean {
+  return reason !== null && reason.code !== "TIMEOUT";
 }
 
 /** What a call that had no effect is rejected with. */
-function overdue(ctx: Limit, error: unknown): unknown {
+function overdue(ctx: OperationContext, error: unknown): unknown {
   const last = ctx.lastFailure;
   if (error === ctx.reason && ctx.reason?.code === "TIMEOUT" && last?.code === "NO_LEADER") {
     return storeErrors.noLeader(ctx.what, last);

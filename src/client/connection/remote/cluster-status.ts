@@ -1,8 +1,8 @@
 /** The members of a cluster, and the status that each one reports. Needs no quorum and writes nothing. */
 import type { Clock } from "../../../environment.ts";
 import * as methods from "../../../shared/wire/methods.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { Channel, Dialler } from "../channel.ts";
-import type { Limit } from "./call-deadline.ts";
 import { type Calls, metadataOf } from "./calls.ts";
 
 /** What a member reports about itself. */
@@ -49,7 +49,10 @@ interface Access {
 
 const MEMBER_TIMEOUT_MS = 1_000;
 
-export async function readClusterStatus({ calls, clock, diallerFor }: Access, ctx: Limit): Promise<ClusterStatus> {
+export async function readClusterStatus(
+  { calls, clock, diallerFor }: Access,
+  ctx: OperationContext,
+): Promise<ClusterStatus> {
   const { signal } = ctx;
   const ask = async (channel: Channel, token: string, timeoutMs: number) => {
     const sentAt = clock.now();

@@ -1,8 +1,8 @@
 import { GrpcStatus, type QuorateError } from "../../../errors.ts";
 import { authenticate } from "../../../shared/wire/methods.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { CallFailure, type Channel } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
-import type { Limit } from "./call-deadline.ts";
 import type { Connected } from "./member.ts";
 import type { UserCredentials } from "./options.ts";
 
@@ -41,7 +41,7 @@ export class Credentials {
    */
   async tokenFor(
     { channel }: Pick<Connected, "channel">,
-    ctx: Pick<Limit, "race">,
+    ctx: Pick<OperationContext, "race">,
     timeoutMs: number,
   ): Promise<string> {
     return this.#token ?? (await ctx.race(this.#exchanged(channel, timeoutMs)));

@@ -3,10 +3,10 @@ import { QuorateError } from "../../../errors.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
 import * as methods from "../../../shared/wire/methods.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { storeErrors } from "../errors.ts";
 import { noSpaceOf } from "../no-space.ts";
 import type { LeaseGrant, LeaseRenewal, LeaseState } from "../store.ts";
-import type { Limit } from "./call-deadline.ts";
 import { type CallKind, type Calls, WRITE } from "./calls.ts";
 import type { ClusterIdentity } from "./cluster-identity.ts";
 import { KeepAlives } from "./keep-alives.ts";
@@ -19,17 +19,22 @@ export class Leases {
   readonly #calls: Calls;
   readonly #keepAlives: KeepAlives;
   readonly #identity: ClusterIdentity;
-  readonly #readRevision: (ctx: Limit) => Promise<void>;
+  readonly #readRevision: (ctx: OperationContext) => Promise<void>;
 
   /** @param readRevision makes a linearizable read, whose header `identity` observes */
-  constructor(calls: Calls, clock: Clock, identity: ClusterIdentity, readRevision: (ctx: Limit) => Promise<void>) {
+  constructor(
+    calls: Calls,
+    clock: Clock,
+    identity: ClusterIdentity,
+    readRevision: (ctx: OperationContext) => Promise<void>,
+  ) {
     this.#identity = identity;
     this.#readRevision = readRevision;
     this.#calls = calls;
     this.#keepAlives = new KeepAlives(clock);
   }
 
-  async grant(ttlSeconds: number, id: LeaseId, ctx: Limit): Promise<LeaseGrant> {
+  async grant(ttlSeconds: number, id: LeaseId, ctx: OperationContext): Promise<LeaseGrant> {
     if (!Number.isSafeInteger(ttlSeconds) || ttlSeconds <= 0) {
       throw storeErrors.invalidArgument(`lease TTL is ${ttlSeconds} s: it must be a positive integer`);
     }
@@ -43,11 +48,11 @@ export class Leases {
     return { id: response.ID, ttlSeconds: Number(response.TTL), sentAt };
   }
 
-  async revoke(id: LeaseId, ctx: Limit): Promise<void> {
+  async revoke(id: LeaseId, ctx: OperationContext): Promise<void> {
     await this.#calls.call(methods.leaseRevoke, { ID: id }, WRITE, ctx);
   }
 
-  async keepAlive(id: LeaseId, ctx: Limit): Promise<LeaseRenewal> {
+  async keepAlive(id: LeaseId, ctx: OperationContext): Promise<LeaseRenewal> {
     const floor = this.#identity.revision;
     const { response } = await this.#calls.attempt(ASK, ctx, this.#keepAlives.renew(id));
     const { ttlSeconds, sentAt, revision } = response;
@@ -60,7 +65,7 @@ export class Leases {
     return { ttlSeconds, sentAt };
   }
 
-  async state(id: LeaseId, withKeys: boolean, ctx: Limit): Promise<LeaseState> {
+  async state(id: LeaseId, withKeys: boolean, ctx: OperationContext): Promise<LeaseState> {
     const { response } = await this.#calls.call(methods.leaseTimeToLive, { ID: id, keys: withKeys }, ASK, ctx);
     return {
       id,

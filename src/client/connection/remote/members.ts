@@ -8,11 +8,11 @@
  * Each address of a host name counts as a member. Names are resolved again whenever no member is usable.
  */
 import type { Clock, Random, Scheduled } from "../../../environment.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import type { Dialler } from "../channel.ts";
 import { type EndpointReport, storeErrors } from "../errors.ts";
 import type { StoreState } from "../store.ts";
 import { Addresses } from "./addresses.ts";
-import type { Limit } from "./call-deadline.ts";
 import { type Connected, type Doubt, Member, type MemberPorts } from "./member.ts";
 import type { RemoteLimits } from "./options.ts";
 
@@ -72,9 +72,9 @@ export class Members {
 
   /**
    * A member to talk to: the one in use, unless it is among `without`. If nothing better can be had, one that is.
-   * @throws QuorateError UNAVAILABLE instead of TIMEOUT if none was reached, else why `limit` is over
+   * @throws QuorateError UNAVAILABLE instead of TIMEOUT if none was reached, else why `ctx` is over
    */
-  async reach(ctx: Limit, without: ReadonlySet<Member> = NONE): Promise<Connected> {
+  async reach(ctx: OperationContext, without: ReadonlySet<Member> = NONE): Promise<Connected> {
     for (;;) {
       const found = this.#find(without);
       if (found !== null) return found;

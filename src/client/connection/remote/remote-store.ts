@@ -28,6 +28,7 @@ import type {
 import type { Method } from "../../../shared/wire/methods.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { type Diagnostics, type ObservedStore, tell } from "../diagnostics.ts";
 import { storeErrors } from "../errors.ts";
 import type {
@@ -42,7 +43,6 @@ import type {
   WatchCall,
   WatchRequest,
 } from "../store.ts";
-import { InFlightCalls, type Limit } from "./call-deadline.ts";
 import { type CallKind, Calls, WRITE } from "./calls.ts";
 import { checkRequest } from "./check-request.ts";
 import { ClusterIdentity } from "./cluster-identity.ts";
@@ -50,6 +50,7 @@ import { type ClusterStatus, readClusterStatus } from "./cluster-status.ts";
 import { canBeSerializable, isBare, isRead, readAs, withOperation, withSerializable } from "./consistency.ts";
 import { Credentials } from "./credentials.ts";
 import { Freshness } from "./freshness.ts";
+import { InFlightCalls } from "./in-flight-calls.ts";
 import { LeaderRouting } from "./leader-routing.ts";
 import { Leases } from "./leases.ts";
 import { Members } from "./members.ts";
@@ -269,7 +270,7 @@ export class RemoteStore implements ObservedStore {
   }
 
   /** A linearizable read made only for its header, from which `ClusterIdentity` learns of a restore. */
-  async #readRevision(key: string, ctx: Limit): Promise<void> {
+  async #readRevision(key: string, ctx: OperationContext): Promise<void> {
     await this.#calls.call(methods.range, rangeRequest(key || "\0", { countOnly: true }), READ, ctx);
   }
 
@@ -286,7 +287,7 @@ export class RemoteStore implements ObservedStore {
     this.#limited("revision check", {}, (ctx) => this.#readRevision(key, ctx)).then(finish, finish);
   }
 
-  async #limited<T>(what: string, given: ReadOptions, run: (ctx: Limit) => Promise<T>): Promise<T> {
+  async #limited<T>(what: string, given: ReadOptions, run: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const options = checkOptions("store", given, is.READ);
     const ctx = this.#inFlight.begin(what, options.timeoutMs ?? this.#limits.timeoutMs, options);
     const isHeard = this.diagnostics?.["quorate:call"].hasSubscribers === true;
@@ -311,7 +312,7 @@ export class RemoteStore implements ObservedStore {
     }
   }
 
-  #readTxn(request: TxnRequest, { consistency }: ReadOptions, ctx: Limit): Promise<Reply<TxnResult>> {
+  #readTxn(request: TxnRequest, { consistency }: ReadOptions, ctx: OperationContext): Promise<Reply<TxnResult>> {
     const wanted = canBeSerializable(request) ? (consistency ?? "linearizable") : "linearizable";
     return readAs(wanted, this.#freshness, this.clock, (serializable) =>
       this.#reply(methods.txn, withSerializable(request, serializable), serializable ? READ_HERE : READ, ctx),
@@ -322,7 +323,7 @@ export class RemoteStore implements ObservedStore {
     method: Method<Request, Headed<Result>>,
     request: Request,
     kind: CallKind,
-    ctx: Limit,
+    ctx: OperationContext,
   ): Promise<Reply<Result>> {
     checkRequest(request, ctx.what);
     const { response } = await this.#calls.call(method, request, kind, ctx);

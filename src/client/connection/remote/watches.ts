@@ -11,15 +11,16 @@
 import type { Clock, Random } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { bytesOf, textOf } from "../../../shared/wire/byte-string.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { Backoff } from "../backoff.ts";
 import { CallFailure } from "../channel.ts";
 import { historyLost } from "../cluster-change.ts";
 import { storeErrors } from "../errors.ts";
 import type { WatchCall, WatchRequest } from "../store.ts";
-import type { InFlightCalls, Limit } from "./call-deadline.ts";
 import { verdictOf } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
+import type { InFlightCalls } from "./in-flight-calls.ts";
 import type { Connected } from "./member.ts";
 import type { Members } from "./members.ts";
 import type { RemoteLimits } from "./options.ts";
@@ -169,9 +170,9 @@ export class Watches {
   }
 
   /** Null: it did not work this time. @throws QuorateError if it never will */
-  async #open(ctx: Limit): Promise<WatchStream | null> {
+  async #open(ctx: OperationContext): Promise<WatchStream | null> {
     const { members, credentials, clock, limits } = this.#options;
-    if (this.#needsPause) await ctx.sleep(this.#backOff.next());
+    if (this.#needsPause) await ctx.sleep(this.#backOff.next(), { background: true });
     this.#needsPause = false;
     try {
       const connected = await members.reach(ctx);

@@ -5,7 +5,7 @@
  * - `CONFLICT`: it refuses because of what others did meanwhile (deadlock, serialization). Retryable.
  * - `DATABASE_SETTINGS`: a setting of the server forbids what is needed; the message names it.
  * - `UNAVAILABLE`, `UNAUTHENTICATED`, `PERMISSION_DENIED`: it can't be reached, or may not be used so.
- * - `TIMEOUT`, `ABORTED`: a call was given up (`client/connection/remote/call-deadline.ts`).
+ * - `TIMEOUT`, `ABORTED`: a call was given up (`client/connection/remote/in-flight-calls.ts`).
  * - `OUTCOME_UNKNOWN`: a commit without a promise before, whose answer was lost.
  * - `CLOSED`: the branch is over, or the participant was closed.
  * - `INVALID_ARGUMENT`: what the caller gave cannot be used; the message names it.
@@ -15,7 +15,7 @@
 
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
-import type { Limit } from "../../connection/remote/call-deadline.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { isParticipantName } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
 
@@ -78,7 +78,7 @@ export function participantClosed(what: string): QuorateError {
 }
 
 /** What a program, or who called, can act on. @param session to see whether it is lost */
-export function understood(ctx: Limit, session: { readonly isLost: boolean }, error: unknown): unknown {
+export function understood(ctx: OperationContext, session: { readonly isLost: boolean }, error: unknown): unknown {
   if (ctx.reason !== null) return ctx.reason;
   if (error instanceof QuorateError) return error;
   return session.isLost ? unavailable(ctx.what, error) : refused(ctx.what, error);

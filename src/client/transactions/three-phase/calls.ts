@@ -13,7 +13,7 @@ export interface Ports {
 export const CALL_TIMEOUT_MS = 5_000;
 
 /** Rejects with `TIMEOUT` even if the participant ignores its time limit. */
-export async function callWithin<T>(
+export async function callWithTimeout<T>(
   clock: Clock,
   participant: string,
   timeoutMs: number,

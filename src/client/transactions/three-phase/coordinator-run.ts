@@ -11,7 +11,7 @@ import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
 import { COORDINATOR_LIMIT_MS } from "../protocol/three-phase/record.ts";
 import { coordinate, type Reply, type Request } from "../protocol/three-phase/run.ts";
-import { CALL_TIMEOUT_MS, callWithin, type Ports } from "./calls.ts";
+import { CALL_TIMEOUT_MS, callWithTimeout, type Ports } from "./calls.ts";
 import type { Deletions } from "./deletions.ts";
 import { Driver } from "./driver.ts";
 import { noMajority } from "./errors.ts";
@@ -135,6 +135,6 @@ export class CoordinatorRun implements Commit {
   }
 
   #call<T>({ name }: Party, send: (call: CallOptions) => Promise<T>): Promise<T> {
-    return callWithin(this.#ports.clock, name, CALL_TIMEOUT_MS, send);
+    return callWithTimeout(this.#ports.clock, name, CALL_TIMEOUT_MS, send);
   }
 }

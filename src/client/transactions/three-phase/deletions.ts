@@ -2,7 +2,7 @@
 
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { Participant, TransactionName } from "../participant.ts";
-import { CALL_TIMEOUT_MS, callWithin } from "./calls.ts";
+import { CALL_TIMEOUT_MS, callWithTimeout } from "./calls.ts";
 import { recordsOf } from "./records.ts";
 
 const DELAY_MS = 100;
@@ -45,7 +45,9 @@ export class Deletions {
     timer.cancel();
     this.#batches.delete(participant);
     done.resolve(
-      callWithin(this.#clock, participant.name, CALL_TIMEOUT_MS, (call) => recordsOf(participant).delete(names, call)),
+      callWithTimeout(this.#clock, participant.name, CALL_TIMEOUT_MS, (call) =>
+        recordsOf(participant).delete(names, call),
+      ),
     );
   }
 }

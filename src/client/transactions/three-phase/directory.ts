@@ -5,7 +5,7 @@ import { hasCode, type OperationContext } from "../../context/operation-context.
 import { isThreePhase, KV } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
-import { callWithin, type Ports } from "./calls.ts";
+import { callWithTimeout, type Ports } from "./calls.ts";
 import { unregistered } from "./errors.ts";
 import { supportsThreePhase } from "./records.ts";
 
@@ -66,7 +66,7 @@ export class Directory {
     const { clock, callTimeoutMs } = this.context;
     // Not through `call`: a cached realm answers this even after the store has timed out.
     const isOwn = async (call: CallOptions): Promise<boolean> => !(await this.context.isForeign?.(KV, name, call));
-    return await callWithin(clock, KV, callTimeoutMs, isOwn).catch(() => false);
+    return await callWithTimeout(clock, KV, callTimeoutMs, isOwn).catch(() => false);
   }
 
   inDoubt(at: string): Promise<readonly TransactionName[]> {
@@ -84,7 +84,7 @@ export class Directory {
     if (this.#timedOut.has(to)) throw this.#timedOut.get(to);
     this.#ctx.throwIfDone();
     try {
-      return await this.#ctx.race(callWithin(clock, to, callTimeoutMs, (call) => send(participant, call)));
+      return await this.#ctx.race(callWithTimeout(clock, to, callTimeoutMs, (call) => send(participant, call)));
     } catch (error) {
       if (hasCode(error, "TIMEOUT")) this.#timedOut.set(to, error);
       throw error;

@@ -1,6 +1,6 @@
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { connectWithin } from "../../../drivers/connect.ts";
+import { connectWithTimeout } from "../../../drivers/connect.ts";
 import type { RedisConnection } from "./connection.ts";
 import { isNotReady } from "./errors.ts";
 import type { RedisOptions, RedisTarget } from "./options.ts";
@@ -15,7 +15,7 @@ const RETRY_MS = 100;
 export async function openConnection(target: RedisTarget, options: RedisOptions = {}): Promise<RedisConnection> {
   const isClient = typeof target === "object" && target !== null && !(target instanceof URL);
   const source = isClient ? clientSource(target, options) : await urlSource(target, options);
-  return connectWithin(source.name, options, async (ctx, note) => {
+  return connectWithTimeout(source.name, options, async (ctx, note) => {
     for (;;) {
       try {
         return await attempt(source, options, ctx);

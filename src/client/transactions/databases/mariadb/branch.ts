@@ -11,8 +11,8 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { OneAtATime } from "../../../../shared/node/serial-queue.ts";
-import type { Limit } from "../../../connection/remote/call-deadline.ts";
 import type { CallOptions } from "../../../connection/store.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
 import { awaitCleanup } from "../cleanup.ts";
 import { branchOver, conflict, outcomeUnknown, refused, settings, tooLong, unavailable } from "../errors.ts";
@@ -43,7 +43,7 @@ export interface MariadbHandle {
 /** What a branch asks of the participant that it is of. */
 export interface MariadbPlace {
   readonly name: string;
-  beginCall(what: string, call: CallOptions): Limit;
+  beginCall(what: string, call: CallOptions): OperationContext;
   /** Keeps the session for the outcome. */
   hold(transaction: TransactionName, session: MariadbSession): void;
   /** Whether a session waits for the outcome of a transaction of this name. */
@@ -51,7 +51,7 @@ export interface MariadbPlace {
   /** Kills the session that owns the branch, if there is one. Never rejects. */
   kill(xid: Xid): Promise<void>;
   /** Whether a session that was lost had prepared the branch. */
-  afterLoss(xid: Xid, ctx: Limit): Promise<"prepared" | "unknown">;
+  afterLoss(xid: Xid, ctx: OperationContext): Promise<"prepared" | "unknown">;
 }
 
 const READS = /^[\s(]*(?:select|with|show)\b/i;
@@ -218,7 +218,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   /** The last thing that is done with the session, once its statements are through. */
-  async #end<T>(how: string, call: CallOptions, act: (ctx: Limit) => Promise<T>): Promise<T> {
+  async #end<T>(how: string, call: CallOptions, act: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const what = this.#what(how);
     if (this.#isOver) throw branchOver(what);
     const ctx = this.#place.beginCall(what, call);
@@ -238,12 +238,12 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     }
   }
 
-  async #hasChanged(ctx: Limit): Promise<boolean> {
+  async #hasChanged(ctx: OperationContext): Promise<boolean> {
     if (this.#statements === 0) return false;
     return this.#changesBefore === null || (await this.#changes(ctx)) !== this.#changesBefore;
   }
 
-  async #changes(ctx: Limit): Promise<string> {
+  async #changes(ctx: OperationContext): Promise<string> {
     try {
       return JSON.stringify(await ctx.race(this.#session.rows(CHANGES)));
     } catch (error) {
@@ -251,7 +251,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     }
   }
 
-  async #commit(ctx: Limit): Promise<void> {
+  async #commit(ctx: OperationContext): Promise<void> {
     await this.#xa(`XA END ${xidText(this.#xid)}`, ctx);
     let ended: "done" | "lost";
     try {
@@ -264,7 +264,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   /** `lost` only of what can't be undone by the loss. @throws QuorateError that it is refused, and all is undone */
-  async #xa(statement: string, ctx: Limit): Promise<"done" | "lost"> {
+  async #xa(statement: string, ctx: OperationContext): Promise<"done" | "lost"> {
     try {
       await ctx.race(this.#session.query(statement));
       return "done";
@@ -289,7 +289,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   /** Rolls back and releases the session. Returns false if that failed, and the connection was closed instead. */
-  async #undo(ctx: Limit): Promise<boolean> {
+  async #undo(ctx: OperationContext): Promise<boolean> {
     const text = xidText(this.#xid);
     try {
       // Fails if the branch has ended, or the server has rolled it back and so forgotten what it could not undo.

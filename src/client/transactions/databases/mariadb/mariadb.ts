@@ -12,8 +12,9 @@
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
-import { InFlightCalls, type Limit } from "../../../connection/remote/call-deadline.ts";
+import { InFlightCalls } from "../../../connection/remote/in-flight-calls.ts";
 import type { CallOptions } from "../../../connection/store.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { SQL_METHODS } from "../../handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
@@ -208,7 +209,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     }
   }
 
-  beginCall(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): Limit {
+  beginCall(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): OperationContext {
     if (this.#inFlight.closed) throw participantClosed(what);
     return this.#inFlight.begin(what, timeoutMs, signal === undefined ? {} : { signal });
   }
@@ -230,8 +231,8 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     }
   }
 
-  async afterLoss(xid: Xid, ctx: Limit): Promise<"prepared" | "unknown"> {
-    for (; ; await ctx.sleep(AGAIN_MS)) {
+  async afterLoss(xid: Xid, ctx: OperationContext): Promise<"prepared" | "unknown"> {
+    for (; ; await ctx.sleep(AGAIN_MS, { background: true })) {
       try {
         const { isPrepared, isAlive } = await this.#on(ctx, async (session) => {
           const alive = await session.rows(ownerLock(xid).isHeld);
@@ -268,7 +269,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   async #begun(
     transaction: TransactionName,
     isolation: IsolationLevel | undefined,
-    ctx: Limit,
+    ctx: OperationContext,
   ): Promise<MariadbBranch> {
     const formatId = await this.#formatId(transaction, ctx);
     const session = await this.#open(ctx);
@@ -295,7 +296,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
       if (held !== null && (await this.#endedBy(held, transaction, how, ctx))) return;
       const since = nodeClock.now();
       while (!(await this.#endedByName(transaction, how, ctx, nodeClock.now() - since > KEPT_MS))) {
-        await ctx.sleep(AGAIN_MS);
+        await ctx.sleep(AGAIN_MS, { background: true });
       }
     } finally {
       ctx.release();
@@ -307,7 +308,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     session: MariadbSession,
     transaction: TransactionName,
     how: "COMMIT" | "ROLLBACK",
-    ctx: Limit,
+    ctx: OperationContext,
   ): Promise<boolean> {
     try {
       const formatId = await this.#formatId(transaction, ctx);
@@ -330,7 +331,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   async #endedByName(
     transaction: TransactionName,
     how: "COMMIT" | "ROLLBACK",
-    ctx: Limit,
+    ctx: OperationContext,
     killing: boolean,
   ): Promise<boolean> {
     return await this.#on(ctx, async (session) => {
@@ -348,7 +349,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   }
 
   /** False: the server does not know it, or another session keeps it. */
-  async #end(session: MariadbSession, xid: Xid, how: "COMMIT" | "ROLLBACK", ctx: Limit): Promise<boolean> {
+  async #end(session: MariadbSession, xid: Xid, how: "COMMIT" | "ROLLBACK", ctx: OperationContext): Promise<boolean> {
     try {
       await session.query(`XA ${how} ${xidText(xid)}`);
       return true;
@@ -385,7 +386,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   }
 
   /** Asks a record connection, because the application may have run USE on the others. */
-  async #formatId(transaction: TransactionName, ctx: Limit): Promise<number | undefined> {
+  async #formatId(transaction: TransactionName, ctx: OperationContext): Promise<number | undefined> {
     if (!isThreePhase(transaction)) return undefined;
     if (this.#threePhaseFormat === undefined) {
       const pool = await this.#recordPool("reserved", ctx);
@@ -395,7 +396,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     return this.#threePhaseFormat;
   }
 
-  async #recordPool(which: "shared" | "reserved", ctx: Limit): Promise<MariadbPool> {
+  async #recordPool(which: "shared" | "reserved", ctx: OperationContext): Promise<MariadbPool> {
     const shared = await ctx.race(this.#pool());
     if (which === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
     return this.#reservedPool ?? shared;
@@ -416,7 +417,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     }
   }
 
-  async #on<T>(ctx: Limit, ask: (session: MariadbSession) => Promise<T>, pool?: MariadbPool): Promise<T> {
+  async #on<T>(ctx: OperationContext, ask: (session: MariadbSession) => Promise<T>, pool?: MariadbPool): Promise<T> {
     const session = await this.#open(ctx, pool);
     try {
       const answer = await ctx.race(ask(session));
@@ -429,7 +430,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     }
   }
 
-  async #open(ctx: Limit, pool?: MariadbPool): Promise<MariadbSession> {
+  async #open(ctx: OperationContext, pool?: MariadbPool): Promise<MariadbSession> {
     return await MariadbSession.open(pool ?? (await ctx.race(this.#pool())), ctx);
   }
 

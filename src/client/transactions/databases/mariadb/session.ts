@@ -1,5 +1,5 @@
 import { QuorateError } from "../../../../errors.ts";
-import type { Limit } from "../../../connection/remote/call-deadline.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { permissionDenied, unauthenticated, unavailable } from "../errors.ts";
 import {
   type DriverResult,
@@ -38,7 +38,7 @@ export class MariadbSession {
   }
 
   /** @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, PERMISSION_DENIED, DATABASE_SETTINGS, or why the call is over */
-  static async open(pool: MariadbPool, ctx: Limit): Promise<MariadbSession> {
+  static async open(pool: MariadbPool, ctx: OperationContext): Promise<MariadbSession> {
     const opening = pool.getConnection();
     let session: MariadbSession | null = null;
     try {

@@ -10,8 +10,8 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { OneAtATime } from "../../../../shared/node/serial-queue.ts";
-import type { Limit } from "../../../connection/remote/call-deadline.ts";
 import type { CallOptions } from "../../../connection/store.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
 import { awaitCleanup } from "../cleanup.ts";
 import { branchOver, conflict, outcomeUnknown, refused, settings, tooLong, unavailable } from "../errors.ts";
@@ -40,14 +40,18 @@ export interface PostgresHandle {
 /** What a branch asks of the participant that it is of. */
 export interface PostgresPlace {
   readonly name: string;
-  beginCall(what: string, call: CallOptions): Limit;
+  beginCall(what: string, call: CallOptions): OperationContext;
   commit(transaction: TransactionName, call: CallOptions): Promise<void>;
   /** Keeps the session for the outcome. */
   hold(transaction: TransactionName, session: PostgresSession): void;
   /** Terminates the process if it still runs the branch. Never rejects. */
   terminate(backend: BackendProcess): Promise<void>;
   /** Waits until the process no longer runs the branch, and says whether it has prepared it. */
-  afterLoss(backend: BackendProcess, transaction: TransactionName, ctx: Limit): Promise<"prepared" | "unknown">;
+  afterLoss(
+    backend: BackendProcess,
+    transaction: TransactionName,
+    ctx: OperationContext,
+  ): Promise<"prepared" | "unknown">;
 }
 
 export class PostgresBranch implements Branch<PostgresHandle> {
@@ -185,7 +189,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   }
 
   /** The last thing that is done with the session, once its statements are through. */
-  async #end<T>(how: string, call: CallOptions, act: (ctx: Limit) => Promise<T>): Promise<T> {
+  async #end<T>(how: string, call: CallOptions, act: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const what = this.#what(how);
     if (this.#isOver) throw branchOver(what);
     const ctx = this.#place.beginCall(what, call);
@@ -206,14 +210,14 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   }
 
   /** Asks the server how it reads backslashes only if the result depends on that. */
-  async #isControl(sql: string, ctx: Limit): Promise<boolean> {
+  async #isControl(sql: string, ctx: OperationContext): Promise<boolean> {
     const ifStandard = isControl(sql);
     if (!sql.includes("\\") || isControl(sql, true) === ifStandard) return ifStandard;
     const { rows } = await ctx.race(this.#session.query("SHOW standard_conforming_strings"));
     return isControl(sql, String(rows[0]?.["standard_conforming_strings"]) === "off");
   }
 
-  async #activity(ctx: Limit): Promise<Activity> {
+  async #activity(ctx: OperationContext): Promise<Activity> {
     if (this.#statements === 0) return "read";
     try {
       return String((await ctx.race(this.#session.query(ACTIVITY))).rows[0]?.["activity"]) as Activity;
@@ -227,7 +231,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   }
 
   /** @throws QuorateError that it is refused, and the session is clean and given back; or why the call is over */
-  async #lastStatement(text: string, ctx: Limit): Promise<"done" | "lost"> {
+  async #lastStatement(text: string, ctx: OperationContext): Promise<"done" | "lost"> {
     const session = this.#session;
     this.#isEnding = true;
     try {

@@ -6,7 +6,7 @@
  */
 
 import { OneAtATime } from "../../../../shared/node/serial-queue.ts";
-import type { Limit } from "../../../connection/remote/call-deadline.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import type { TransactionName } from "../../participant.ts";
 import { understood } from "../errors.ts";
 import type { HeldSessions } from "../held-sessions.ts";
@@ -48,7 +48,7 @@ export class PinnedRecords {
   }
 
   /** Takes the held session for the outcome, after the record calls that are using it. Null: there is none. */
-  async take(transaction: TransactionName, ctx: Limit): Promise<PostgresSession | null> {
+  async take(transaction: TransactionName, ctx: OperationContext): Promise<PostgresSession | null> {
     const uses = this.#entries.get(transaction)?.uses;
     if (uses === undefined) return this.#held.take(transaction);
     const taking = uses.run(async () => this.#held.take(transaction));
@@ -63,7 +63,7 @@ export class PinnedRecords {
   /** Null: the branch has no session, and `use` was not called. */
   async run<T>(
     transaction: TransactionName,
-    ctx: Limit,
+    ctx: OperationContext,
     use: (session: RecordSession) => Promise<T>,
   ): Promise<{ readonly value: T } | null> {
     const entry = this.#entries.get(transaction);
@@ -74,7 +74,7 @@ export class PinnedRecords {
 
   async #borrow<T>(
     transaction: TransactionName,
-    ctx: Limit,
+    ctx: OperationContext,
     use: (session: RecordSession) => Promise<T>,
   ): Promise<{ readonly value: T } | null> {
     if (ctx.reason !== null) throw ctx.reason;

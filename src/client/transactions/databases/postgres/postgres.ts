@@ -9,8 +9,9 @@
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
-import { InFlightCalls, type Limit } from "../../../connection/remote/call-deadline.ts";
+import { InFlightCalls } from "../../../connection/remote/in-flight-calls.ts";
 import type { CallOptions } from "../../../connection/store.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { SQL_METHODS } from "../../handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
@@ -210,7 +211,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     });
   }
 
-  beginCall(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): Limit {
+  beginCall(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): OperationContext {
     if (this.#inFlight.closed) throw participantClosed(what);
     return this.#inFlight.begin(what, timeoutMs, signal === undefined ? {} : { signal });
   }
@@ -230,7 +231,11 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     }
   }
 
-  async afterLoss(backend: BackendProcess, transaction: TransactionName, ctx: Limit): Promise<"prepared" | "unknown"> {
+  async afterLoss(
+    backend: BackendProcess,
+    transaction: TransactionName,
+    ctx: OperationContext,
+  ): Promise<"prepared" | "unknown"> {
     for (;;) {
       try {
         const became = await this.#on(ctx, async (session) => {
@@ -246,7 +251,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
         // The server may be starting again.
         if (ctx.reason !== null) throw error;
       }
-      await ctx.sleep(AGAIN_MS);
+      await ctx.sleep(AGAIN_MS, { background: true });
     }
   }
 
@@ -266,7 +271,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
 
   async #begun(
     isolation: IsolationLevel | undefined,
-    ctx: Limit,
+    ctx: OperationContext,
   ): Promise<{ session: PostgresSession; backend: BackendProcess }> {
     const session = await this.#open(ctx);
     try {
@@ -308,14 +313,15 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     try {
       const held = await this.#pinned.take(transaction, ctx);
       if (held !== null && (await this.#carriedOut(held, statement, ctx))) return;
-      while (!(await this.#carriedOut(await this.#open(ctx), statement, ctx))) await ctx.sleep(AGAIN_MS);
+      while (!(await this.#carriedOut(await this.#open(ctx), statement, ctx)))
+        await ctx.sleep(AGAIN_MS, { background: true });
     } finally {
       this.#release(ctx);
     }
   }
 
   /** False: not now, it may be the next time. */
-  async #carriedOut(session: PostgresSession, statement: string, ctx: Limit): Promise<boolean> {
+  async #carriedOut(session: PostgresSession, statement: string, ctx: OperationContext): Promise<boolean> {
     try {
       await ctx.race(session.query(statement));
       session.giveBack();
@@ -374,12 +380,12 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
   }
 
   /** Ends a call that prepared transactions wait for. */
-  #release(ctx: Limit): void {
+  #release(ctx: OperationContext): void {
     if (this.#isBehindPooler && ctx.reason?.code === "TIMEOUT") warnOfFullPool(this.name);
     ctx.release();
   }
 
-  async #on<T>(ctx: Limit, ask: (session: PostgresSession) => Promise<T>, pool?: PostgresPool): Promise<T> {
+  async #on<T>(ctx: OperationContext, ask: (session: PostgresSession) => Promise<T>, pool?: PostgresPool): Promise<T> {
     const session = await this.#open(ctx, pool);
     try {
       const answer = await ctx.race(ask(session));
@@ -392,7 +398,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     }
   }
 
-  async #open(ctx: Limit, pool?: PostgresPool): Promise<PostgresSession> {
+  async #open(ctx: OperationContext, pool?: PostgresPool): Promise<PostgresSession> {
     return await PostgresSession.open(pool ?? (await ctx.race(this.#pool())), ctx);
   }
 

@@ -1,4 +1,4 @@
-import type { Limit } from "../../../connection/remote/call-deadline.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { unauthenticated, unavailable } from "../errors.ts";
 import { isStranger, type PostgresClient, type PostgresPool, type PostgresResult, sqlState } from "./driver.ts";
 import { afterRollback, canBatch, isDirect, poolerRefusal } from "./pooler.ts";
@@ -23,7 +23,7 @@ export class PostgresSession {
   }
 
   /** @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, DATABASE_SETTINGS, or why the call is over */
-  static async open(pool: PostgresPool, ctx: Limit): Promise<PostgresSession> {
+  static async open(pool: PostgresPool, ctx: OperationContext): Promise<PostgresSession> {
     const opening = pool.connect();
     try {
       return new PostgresSession(await ctx.race(opening));
