@@ -1,6 +1,6 @@
 /** Generates TypeScript that compiles only if today's declarations are compatible with a release's. */
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 /** Types that data flows through in one direction only. Any other type must stay assignable in both. */
@@ -47,6 +47,25 @@ export function compatibilityChecks(entries: Readonly<Record<string, string>>, o
     }
   }
   return lines.join("\n");
+}
+
+/**
+ * Turns internal classes of a release into `any`, so that their members are not compared.
+ *
+ * @param entries import specifier to the release's .d.ts file for it
+ */
+export function eraseClasses(entries: Readonly<Record<string, string>>, names: readonly string[]): void {
+  const exported = Object.values(entries).flatMap(exportsOf);
+  assert.deepEqual(
+    exported.filter(({ name }) => names.includes(name)),
+    [],
+    "an exported class must be compared",
+  );
+  const declaration = new RegExp(`^export declare class (${names.join("|")})\\b(?=(<[^>]*>|))`, "gm");
+  for (const file of globSync(join(dirname(entries.quorate ?? ""), "**/*.d.ts"))) {
+    const source = readFileSync(file, "utf8");
+    writeFileSync(file, source.replace(declaration, "export type $1$2 = any;\ndeclare class Erased$1"));
+  }
 }
 
 function exportsOf(entry: string): Exported[] {

@@ -4,13 +4,19 @@ import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { output, run } from "../support/programs.ts";
-import { compatibilityChecks, type OneWayTypes } from "./declarations.ts";
+import { compatibilityChecks, eraseClasses, type OneWayTypes } from "./declarations.ts";
 import { CURRENT, checkOut, entryPoints, missingHistory, releases } from "./releases.ts";
 
 const TSC = join(CURRENT, "node_modules/.bin/tsc");
 const LIMIT = { timeoutMs: 300_000 };
 /** Never list an interface that users implement, or a type that such an interface returns. */
 const ONE_WAY: OneWayTypes = { inputs: /Options$/, outputs: /^(RunningMember|TransactionStats|QueueLength)$/ };
+
+/**
+ * Internal classes that the releases' declarations mention only as parameters. No entry point exports them and no public
+ * call returns one, so a program cannot have an instance.
+ */
+const UNOBTAINABLE_CLASSES = ["Wait"];
 
 /** Emits a checkout's published declarations. Returns the file for each import specifier. */
 async function emitDeclarations(checkout: string, outDir: string): Promise<Record<string, string>> {
@@ -34,6 +40,7 @@ for (const release of releases()) {
   }, async () => {
     const project = checkOut(release);
     const released = await emitDeclarations(project, join(project, "released"));
+    eraseClasses(released, UNOBTAINABLE_CLASSES);
     const current = await emitDeclarations(CURRENT, join(project, "current"));
     const checks = compatibilityChecks(released, ONE_WAY);
     writeFileSync(join(project, "checks.ts"), checks);
