@@ -1,12 +1,15 @@
 // Tests the package as users get it: installed from a tarball and from a git URL, on several versions of Node, in
 // bundles, with TypeScript and with jest. Needs dist/ built and tools/ installed. The git install uses the last commit.
+//
+// With --keep DIR, the tarball's installation stays in DIR/node_modules/quorate, for `npm test -- --package`.
 import assert from "node:assert/strict";
 import { cpSync, existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
+import { parseArgs } from "node:util";
 import { Application } from "./package/application.mjs";
 import { checkCli } from "./package/check-cli.mjs";
 import { entryBySpecifier, libraryEntries, manifest, requireTool, root } from "./package/project.mjs";
@@ -24,11 +27,13 @@ const SPECIFIERS = [...entryBySpecifier.keys()];
 const node = process.execPath;
 const tsc = join(root, "node_modules/typescript/bin/tsc");
 
+const { keep } = parseArgs({ options: { keep: { type: "string" } } }).values;
+assert.ok(keep === undefined || !existsSync(keep), `--keep ${keep} already exists: give a new directory`);
 assert.ok(existsSync(join(root, "dist/index.js")), "dist/index.js is missing: run npm run build first");
 const temporary = mkdtempSync(join(tmpdir(), "quorate-package-"));
 process.on("exit", () => rmSync(temporary, { recursive: true, force: true }));
 
-const app = new Application(join(temporary, "from-tarball"));
+const app = new Application(resolve(keep ?? join(temporary, "from-tarball")));
 const packed = app.run("npm", ["pack", "--json", "--ignore-scripts", "--pack-destination", temporary], { cwd: root });
 const [{ filename, files }] = Object.values(JSON.parse(packed));
 const tarball = join(temporary, filename);

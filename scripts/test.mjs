@@ -1,12 +1,12 @@
 // The test runner. It continues after a failure and prints totals at the end. See --help and CONTRIBUTING.md.
 import { availableParallelism } from "node:os";
-import { dirname, join, relative } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
 import { PassThrough } from "node:stream";
 import { spec } from "node:test/reporters";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { runSideBySide } from "./tests/parallel.mjs";
-import { findStages, select } from "./tests/stages.mjs";
+import { findStages, select, withPackage } from "./tests/stages.mjs";
 import { SUITES, selectSuite } from "./tests/suites.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -48,11 +48,17 @@ async function chosenStages() {
   try {
     const { values, positionals } = parseArgs({
       allowPositionals: true,
-      options: { suite: { type: "string", default: "quick" }, list: { type: "boolean" }, help: { type: "boolean" } },
+      options: {
+        suite: { type: "string", default: "quick" },
+        package: { type: "string" },
+        list: { type: "boolean" },
+        help: { type: "boolean" },
+      },
     });
     if (values.help) await exitWith(usage(all));
     const suite = selectSuite(all, values.suite, root);
-    const chosen = positionals.length > 0 ? select(all, positionals, root) : suite;
+    const selected = positionals.length > 0 ? select(all, positionals, root) : suite;
+    const chosen = values.package === undefined ? selected : withPackage(selected, resolve(values.package));
     if (values.list) {
       await exitWith(chosen.flatMap(({ name, files }) => files.map((file) => `${name}: ${relative(root, file)}`)));
     }
@@ -66,6 +72,7 @@ function usage(all) {
   const rows = [
     ...Object.entries(SUITES).map(([suite, command]) => [command, `run the ${suite} suite`]),
     ["npm test -- STAGE|PATH ...", "run these stages or paths, whichever suite they are in"],
+    ["... -- --package DIR", "run the behaviour stages on the installed package in DIR"],
     ["... -- --list", "list the selected files without running them"],
   ];
   return [

@@ -7,6 +7,7 @@ import { usesFastCheck } from "./stages.mjs";
 
 const GIVE_WAY = "data:text/javascript,import{setPriority}from'node:os';setPriority(10)";
 const SEEDED_PROPERTIES = "test/support/seeded-properties.ts";
+const USE_PACKAGE = "test/behaviour/use-package.ts";
 
 /**
  * @typedef {object} Job
@@ -34,6 +35,7 @@ export async function runSideBySide(stages, { cores, cwd, signal }, ended) {
       if (usesFastCheck(job.file)) {
         before.push(pathToFileURL(join(cwd, SEEDED_PROPERTIES)).href);
       }
+      if (job.stage.env.QUORATE_TEST_PACKAGE !== undefined) before.push(pathToFileURL(join(cwd, USE_PACKAGE)).href);
       const execArgv = before.flatMap((url) => ["--import", url]);
       const { timeout } = job.stage;
       for await (const event of run({ files: [job.file], concurrency: 1, timeout, cwd, signal, env, execArgv })) {

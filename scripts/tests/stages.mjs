@@ -1,5 +1,5 @@
 // What there is to test: stages of test files, and what their clusters are made of.
-import { globSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync } from "node:fs";
 import { join, relative, resolve, sep } from "node:path";
 
 const MINUTE_MS = 60_000;
@@ -53,6 +53,25 @@ export function findStages(root, engines, env) {
   const first = ["chaos", "transactions", "behaviour", "e2e"];
   const rank = ({ name }) => (first.indexOf(name.split("-")[0]) + first.length + 1) % (first.length + 1);
   return found.sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name));
+}
+
+/**
+ * Makes the behaviour stages test an installed package instead of the sources.
+ * @param {string} directory absolute path of the package, such as `/app/node_modules/quorate`
+ * @returns {Stage[]}
+ */
+export function withPackage(stages, directory) {
+  // bin/quorate prefers src/ to dist/.
+  if (!existsSync(join(directory, "dist", "index.js")) || existsSync(join(directory, "src"))) {
+    throw new Error(`--package ${directory} is not an installed package: give a project's node_modules/quorate`);
+  }
+  const isBehaviour = ({ name }) => name.split("-")[0] === "behaviour";
+  if (!stages.some(isBehaviour)) throw new Error("--package applies only to the behaviour stages: select one of them");
+  return stages.map((stage) =>
+    isBehaviour(stage)
+      ? { ...stage, name: `${stage.name} (package)`, env: { ...stage.env, QUORATE_TEST_PACKAGE: directory } }
+      : stage,
+  );
 }
 
 /** Whether a test file contains property-based tests. */

@@ -89,3 +89,31 @@ test("an unknown suite, option or path is an error", () => {
     assert.match(stderr, /nightly/);
   }
 });
+
+/** Creates a package without exports. */
+function emptyPackage(t) {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-suites-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  mkdirSync(join(directory, "dist"));
+  writeFileSync(join(directory, "dist", "index.js"), "");
+  writeFileSync(
+    join(directory, "package.json"),
+    '{ "name": "quorate", "type": "module", "exports": "./dist/index.js" }',
+  );
+  return directory;
+}
+
+test("with --package, a behaviour test imports the package instead of the sources", (t) => {
+  const args = [join(root, "scripts/test.mjs"), "--package", emptyPackage(t), "test/behaviour/work.test.ts"];
+  const env = { ...process.env, QUORATE_TEST_ENGINE: "raft", QUORATE_TEST_TARGET: "embedded" };
+  const { status, stdout } = spawnSync(process.execPath, args, { env, encoding: "utf8" });
+  assert.equal(status, 1);
+  assert.match(stdout, /does not provide an export named/);
+});
+
+test("--package refuses a checkout, and a selection without behaviour tests", (t) => {
+  const directory = emptyPackage(t);
+  assert.match(list("--package", directory, "chaos").stderr, /only to the behaviour stages/);
+  mkdirSync(join(directory, "src"));
+  assert.match(list("--package", directory).stderr, /is not an installed package/);
+});

@@ -2,7 +2,9 @@
  * Where the suite's programs run: before a cluster of Quorate or etcd whose leader can be killed, or on a member in a
  * thread of this process (`QUORATE_TEST_TARGET=embedded`), which is all there is.
  */
+import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
+import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -10,12 +12,14 @@ import { connect } from "../../src/client/api/connect.ts";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { start } from "../../src/client/api/start.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
-import { engineFromEnvironment } from "../support/target.ts";
+import { engineFromEnvironment, serveCommand } from "../support/target.ts";
 
 const PROGRAMS = 4;
 const SESSION_TTL_MS = 10_000;
 /** How long a dead leader is away, or a program stands still. */
 const OUTAGE_MS = 1_500;
+/** The directory of the installed package under test, or undefined to test the sources. See use-package.ts. */
+const PACKAGE = process.env["QUORATE_TEST_PACKAGE"];
 
 export interface Surroundings {
   readonly programs: readonly Quorate[];
@@ -25,11 +29,29 @@ export interface Surroundings {
 }
 
 export function surroundingsFromEnvironment(): Promise<Surroundings> {
+  if (PACKAGE !== undefined) assertLibraryIsFrom(PACKAGE);
   return process.env["QUORATE_TEST_TARGET"] === "embedded" ? embedded() : remote();
 }
 
+function assertLibraryIsFrom(directory: string): void {
+  const installed = createRequire(join(directory, "package.json"))("quorate") as Record<string, unknown>;
+  for (const [name, value] of Object.entries({ connect, start, Quorate })) {
+    assert.ok(value === installed[name], `${name} is not from ${directory}: run npm test -- --package DIR`);
+  }
+}
+
+/** Starts a cluster. Members of Quorate run the `quorate serve` of the package in `directory`. */
+async function startClusterFrom(directory: string): Promise<ClusterUnderTest> {
+  const bin = join(directory, "bin", "quorate");
+  const cluster = await ClusterUnderTest.start({ bin });
+  const scripts = cluster.members.map(({ settings }) => serveCommand(cluster.target, settings).args[0]);
+  if (cluster.target !== "quorate" || scripts.every((script) => script === bin)) return cluster;
+  await cluster.stop();
+  assert.fail(`the members ran ${scripts.join(", ")} instead of ${bin}`);
+}
+
 async function remote(): Promise<Surroundings> {
-  const cluster = await ClusterUnderTest.start();
+  const cluster = await (PACKAGE === undefined ? ClusterUnderTest.start() : startClusterFrom(PACKAGE));
   const programs: Quorate[] = [];
   for (let i = 0; i < PROGRAMS; i++) {
     programs.push(await connect(cluster.endpoints, { sessionTtlMs: SESSION_TTL_MS }));

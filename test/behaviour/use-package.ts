@@ -1,0 +1,27 @@
+/**
+ * Preloaded by `npm test -- --package DIR`. Redirects this suite's imports of src/ to the installed package, so the
+ * tests can import only what the package exports. The clients in test/support, which inspect members, keep the sources.
+ */
+import { registerHooks } from "node:module";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+
+const directory = process.env["QUORATE_TEST_PACKAGE"];
+if (directory === undefined) throw new Error("QUORATE_TEST_PACKAGE is not set: run npm test -- --package DIR");
+
+const manifest = pathToFileURL(join(directory, "package.json")).href;
+const suite = new URL("./", import.meta.url).href;
+const sources = new URL("../../src/", import.meta.url).href;
+
+/** Test doubles are not in the package, but must throw its `QuorateError`. */
+const isTestDouble = (url: string): boolean => url.startsWith(sources) && url.includes("/testing/", sources.length - 1);
+
+registerHooks({
+  resolve(specifier, context, next) {
+    const resolved = next(specifier, context);
+    const parent = context.parentURL ?? "";
+    const isProduct = resolved.url.startsWith(sources) && !isTestDouble(resolved.url);
+    if (!isProduct || !(parent.startsWith(suite) || isTestDouble(parent))) return resolved;
+    return next("quorate", { ...context, parentURL: manifest });
+  },
+});
