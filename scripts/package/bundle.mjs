@@ -4,7 +4,6 @@ import { existsSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 import { buildApp } from "../../src/dashboard/build-app.ts";
 import { lazyBuiltins, lazyDescriptors } from "./lazy-loading.mjs";
-import { plainPrivateMembers } from "./private-members.mjs";
 import { libraryEntries, manifest, requireTool, root } from "./project.mjs";
 
 const { build } = requireTool("rolldown");
@@ -65,7 +64,7 @@ async function compile(entries, plugins, output) {
     platform: "neutral",
     resolve: { mainFields: ["main"] },
     external: EXTERNAL,
-    plugins: [lazyBuiltins, lazyDescriptors, plainPrivateMembers, ...plugins],
+    plugins: [lazyBuiltins, lazyDescriptors, ...plugins],
     preserveEntrySignatures: "allow-extension",
     checks: { pluginTimings: false },
     transform: { target: "node22.12", define: { BUILT_VERSION: JSON.stringify(manifest.version) } },
