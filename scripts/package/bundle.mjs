@@ -1,8 +1,9 @@
 // Bundles src/ into a few files, because Node's start-up time grows with the number of modules that it loads.
 // Rolldown keeps class and function names without a run-time cost. The files are not minified, so stack traces stay readable.
 import { existsSync } from "node:fs";
-import { join, relative, sep } from "node:path";
+import { join, sep } from "node:path";
 import { buildApp } from "../../src/dashboard/build-app.ts";
+import { cliFileUrls, inlineDashboard, inlineWorker, usesBuiltVersion } from "./file-locations.mjs";
 import { lazyBuiltins, lazyDescriptors } from "./lazy-loading.mjs";
 import { libraryEntries, manifest, requireTool, root } from "./project.mjs";
 
@@ -14,6 +15,7 @@ const sourceOf = (entry) => join(src, `${entry}.ts`);
 const EXTERNAL = ["eta", "pino", "yaml"];
 const CLI_ENTRIES = ["cli/main", "cli/simulate/worker"];
 const BACKEND_ENTRIES = libraryEntries.filter((entry) => entry.startsWith("client/backends/"));
+if (BACKEND_ENTRIES.length === 0) throw new Error("no entry point is in src/client/backends: update bundle.mjs");
 
 /** Modules that the same use cases need share a chunk, so each use case loads few files and no other's code. */
 const USE_CASES = {
@@ -49,9 +51,9 @@ export async function bundle(dist) {
     minify,
   });
   const app = await buildApp();
-  const plugins = [inlineWorker(worker[0].code), inlineDashboard(app.assets)];
-  const esm = await compile([...libraryEntries, ...CLI_ENTRIES], [...plugins, cliFileUrls], chunked("esm", dist));
-  await compile(libraryEntries, plugins, chunked("cjs", join(dist, "cjs")));
+  const plugins = () => [inlineWorker(worker[0].code), inlineDashboard(app.assets)];
+  const esm = await compile([...libraryEntries, ...CLI_ENTRIES], [...plugins(), cliFileUrls()], chunked("esm", dist));
+  await compile(libraryEntries, plugins(), chunked("cjs", join(dist, "cjs")));
   const modules = [...worker, ...esm].flatMap((chunk) => chunk.moduleIds).filter((id) => !id.startsWith("\0"));
   return [...modules, ...app.modules];
 }
@@ -64,7 +66,7 @@ async function compile(entries, plugins, output) {
     platform: "neutral",
     resolve: { mainFields: ["main"] },
     external: EXTERNAL,
-    plugins: [lazyBuiltins, lazyDescriptors, ...plugins],
+    plugins: [lazyBuiltins(), lazyDescriptors(), usesBuiltVersion(), ...plugins],
     preserveEntrySignatures: "allow-extension",
     checks: { pluginTimings: false },
     transform: { target: "node22.12", define: { BUILT_VERSION: JSON.stringify(manifest.version) } },
@@ -115,38 +117,3 @@ function imported(entries, graph) {
   for (const id of ids) for (const next of graph.getModuleInfo(id)?.importedIds ?? []) ids.add(next);
   return ids;
 }
-
-/** See worker-script.ts. */
-function inlineWorker(script) {
-  return {
-    name: "inline-worker",
-    load: {
-      filter: { id: /thread\/worker-script\.ts$/ },
-      handler: () => `export const WORKER_SCRIPT = ${JSON.stringify(script)};`,
-    },
-  };
-}
-
-/** See src/dashboard/assets.ts. */
-function inlineDashboard(assets) {
-  return {
-    name: "inline-dashboard",
-    load: {
-      filter: { id: /src\/dashboard\/assets\.ts$/ },
-      handler: () => `export async function loadAssets() { return ${JSON.stringify(assets)}; }`,
-    },
-  };
-}
-
-/** The CLI finds bin/quorate and the simulator's worker relative to its modules: give each its unbundled URL. */
-const cliFileUrls = {
-  name: "cli-file-urls",
-  transform: {
-    filter: { code: "import.meta.url" },
-    handler(code, id) {
-      const path = relative(src, id).replaceAll(sep, "/").replace(/\.ts$/, ".js");
-      if (!path.startsWith("cli/")) return null;
-      return code.replaceAll("import.meta.url", `new URL("../${path}", import.meta.url).href`);
-    },
-  },
-};

@@ -1,0 +1,59 @@
+// Bundler plugins for the modules that locate files relative to themselves, which bundling would break.
+import { readFileSync } from "node:fs";
+import { join, relative, sep } from "node:path";
+import { mustMatch } from "./must-match.mjs";
+import { root } from "./project.mjs";
+
+const src = join(root, "src");
+const pathOf = (id) => relative(src, id).replaceAll(sep, "/");
+
+/** These find bin/quorate and the simulator's worker through `import.meta.url`. */
+const CLI_FILES = ["cli/dev/command.ts", "cli/simulate/pool.ts"];
+
+/** Replaces the module that gives the URL of the member's worker script with one that holds the script. */
+export function inlineWorker(script) {
+  const code = `export const WORKER_SCRIPT = ${JSON.stringify(script)};`;
+  return replaceModule("inline-worker", "server/member/thread/worker-script.ts", "WORKER_SCRIPT", code);
+}
+
+/** Replaces the module that builds the dashboard's browser application with one that holds the result. */
+export function inlineDashboard(assets) {
+  const code = `export async function loadAssets() { return ${JSON.stringify(assets)}; }`;
+  return replaceModule("inline-dashboard", "dashboard/assets.ts", "loadAssets", code);
+}
+
+function replaceModule(name, path, exportName, code) {
+  const expected = `the export ${exportName} of src/${path}`;
+  return mustMatch(name, [expected], (found) => ({
+    load(id) {
+      if (id !== join(src, path)) return null;
+      if (new RegExp(`^export [a-z ]+ ${exportName}\\b`, "m").test(readFileSync(id, "utf8"))) found(expected);
+      return code;
+    },
+  }));
+}
+
+/** Checks that the sources use the constant that bundle.mjs defines. Without it, they look for package.json. */
+export function usesBuiltVersion() {
+  const expected = "typeof BUILT_VERSION";
+  return mustMatch("built-version", [expected], (found) => ({
+    transform: { filter: { code: new RegExp(`${expected}\\b`) }, handler: () => found(expected) },
+  }));
+}
+
+/** Gives each module of the CLI the URL that it would have in dist/ without bundling. */
+export function cliFileUrls() {
+  const describe = (path) => `import.meta.url in src/${path}`;
+  return mustMatch("cli-file-urls", CLI_FILES.map(describe), (found) => ({
+    transform: {
+      filter: { code: "import.meta.url" },
+      handler(code, id) {
+        const path = pathOf(id);
+        if (!path.startsWith("cli/")) return null;
+        found(describe(path));
+        const url = `new URL("../${path.replace(/\.ts$/, ".js")}", import.meta.url).href`;
+        return code.replaceAll("import.meta.url", url);
+      },
+    },
+  }));
+}
