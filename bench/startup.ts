@@ -48,6 +48,7 @@ async function compare(): Promise<void> {
   const get = ["node_modules/quorate/bin/quorate", "get", "key", "--endpoints", url];
   const comparisons: (readonly [ours: Program, baseline: Program, target: number])[] = [
     [script('import "quorate"', "import.mjs", 'import "quorate";'), peer("ioredis"), 1],
+    [script('require("quorate")', "require.cjs", 'require("quorate");'), peer("ioredis", "require"), 1],
     [script("import, start(), close()", "start.mjs", embedded), peer("bullmq"), 2.5],
     [{ name: "quorate get", args: get, samplesMs: [] }, script("empty Node", "empty.cjs", ""), 4],
   ];
@@ -78,9 +79,10 @@ function script(name: string, file: string, source: string): Program {
   return { name, args: [file], samplesMs: [] };
 }
 
-function peer(name: string): Program {
+function peer(name: string, loader: "import" | "require" = "import"): Program {
   const manifest = readFileSync(join(project, "node_modules", name, "package.json"), "utf8");
   const { version } = JSON.parse(manifest) as { version: string };
+  if (loader === "require") return script(`require("${name}") ${version}`, `${name}.cjs`, `require("${name}");`);
   return script(`import "${name}" ${version}`, `${name}.mjs`, `import "${name}";`);
 }
 

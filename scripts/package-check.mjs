@@ -12,6 +12,7 @@ import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { Application } from "./package/application.mjs";
 import { checkCli } from "./package/check-cli.mjs";
+import { ON_FIRST_CALL } from "./package/lazy-loading.mjs";
 import { entryBySpecifier, libraryEntries, manifest, requireTool, root } from "./package/project.mjs";
 import { compareWithPage, weigh } from "./package/weight.mjs";
 
@@ -80,6 +81,15 @@ test("import and require give the same module, with the exports and names of the
     assert.deepEqual(names(built), names(await import(`../src/${entry}.ts`)));
     assert.equal(require(SPECIFIERS[index]), built);
   }
+});
+
+test("importing the library loads none of Node's slow modules", () => {
+  // Printing loads node:net, so the list is read first.
+  app.write("loaded.cjs", 'require("quorate"); const text = process.moduleLoadList.join(); console.log(text);');
+  const loaded = app.run(node, ["loaded.cjs"]).split(",");
+  const isLoaded = (name) => loaded.includes(`NativeModule ${name}`);
+  assert.ok(isLoaded("fs"));
+  assert.deepEqual([...ON_FIRST_CALL, "stream", "v8", "worker_threads"].filter(isLoaded), []);
 });
 
 for (const [version, path] of [

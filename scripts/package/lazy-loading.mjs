@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { mustMatch } from "./must-match.mjs";
 
 /** Node modules that are slow to load and that many programs never call. */
-const ON_FIRST_CALL = new Set([
+export const ON_FIRST_CALL = new Set([
   "child_process",
   "crypto",
   "dgram",

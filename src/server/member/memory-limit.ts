@@ -2,8 +2,6 @@
 import { readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { join } from "node:path";
-import { getHeapStatistics } from "node:v8";
-import { resourceLimits } from "node:worker_threads";
 
 const MIB = 1024 ** 2;
 
@@ -31,6 +29,9 @@ export function nodeFlags(): string[] {
 
 /** V8 reports only the sum of both generations, and a worker's `resourceLimits` ignore the flags. */
 function oldSpaceBytes(flags: readonly string[]): number {
+  // Not imported, because every program that imports the library loads this file.
+  const { getHeapStatistics } = process.getBuiltinModule("node:v8");
+  const { resourceLimits } = process.getBuiltinModule("node:worker_threads");
   const both = getHeapStatistics().heap_size_limit;
   const chosenMib = Number([...flags.join(" ").matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0);
   if (chosenMib > 0) return Math.min(both, chosenMib * MIB);

@@ -22,7 +22,7 @@ import { GrpcChannel } from "./grpc-channel.ts";
 import { type GrpcOptions, type GrpcSettings, grpcSettings } from "./options.ts";
 import { reasonOf } from "./reasons.ts";
 import { connectEncrypted, type Encryption, encryptionOf } from "./tls.ts";
-import { UnixSocket } from "./unix-socket.ts";
+import { connectUnix } from "./unix-socket.ts";
 
 /** The system asks by itself whether the other end still lives after it was idle for this long, ms. */
 const SYSTEM_KEEPALIVE_MS = 10_000;
@@ -81,15 +81,13 @@ export function dialPath(
     holdsProcess: false,
     hostHeader: "localhost",
   };
-  return attempt(way, timeoutMs, signal, (failed) => dial(way, new UnixSocket().connect({ path }), failed));
+  return attempt(way, timeoutMs, signal, (failed) => dial(way, connectUnix(path), failed));
 }
 
 function socketDialler(way: Way, path: string): Dialler {
   const { endpoint, encryption } = way;
   const socket = (): Socket =>
-    encryption === null
-      ? new UnixSocket().connect({ path: checkedSocketPath(path) })
-      : connectEncrypted(endpoint, endpoint.host, encryption);
+    encryption === null ? connectUnix(checkedSocketPath(path)) : connectEncrypted(endpoint, endpoint.host, encryption);
   return {
     endpoint: endpoint.authority,
     dial: (timeoutMs, signal) => attempt(way, timeoutMs, signal, (failed) => dial(way, socket(), failed)),

@@ -9,7 +9,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { bind as bindTcp } from "../../../shared/node/bind.ts";
 import type { ServiceDiscovery, ServicesView } from "../registry/discovery.ts";
 import { isUsableAddress } from "../registry/instance.ts";
-import { type Channel, reply, serverFailure } from "./reply.ts";
+import type { Channel } from "./reply.ts";
 import type { ZoneOptions } from "./zone.ts";
 
 /** Options for `serveDns`. */
@@ -66,6 +66,8 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
   is.objectWith("q.services", "watchAll")(services, "serveDns", "services");
   const { host = "127.0.0.1", port = 0, ...zoneOptions } = checkOptions("serveDns", options, OPTIONS);
   const configured = zoneOf(zoneOptions);
+  // Loaded here so that other programs do not pay for dns-packet.
+  const { reply, serverFailure } = await import("./reply.ts");
   const { tcp, udp } = await bind(host, port);
   const bound = (udp[0] as UdpSocket).address();
   const isReachable = bound.address !== "0.0.0.0" && bound.address !== "::" && isUsableAddress(bound.address);

@@ -8,7 +8,7 @@
  * own. Promises: a member that ends takes nothing of the program with it, and says why; an idle one keeps no process
  * from ending; one that is stopped hands over first. Must not know what calls mean.
  */
-import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
+import type { MessagePort, Worker } from "node:worker_threads";
 import { storeErrors } from "../../../client/connection/errors.ts";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
@@ -69,6 +69,8 @@ export class MemberThread {
   }
 
   private constructor(script: URL | string, { logger, ...options }: MemberOptions, socketPath: string | null) {
+    // Not imported, because every program that imports the library loads this file.
+    const { MessageChannel } = process.getBuiltinModule("node:worker_threads");
     const { port1, port2 } = new MessageChannel();
     const plan: ThreadPlan = { options, logs: logger !== undefined, nodeFlags: nodeFlags(), calls: port2, socketPath };
     this.dataDir = options.dataDir;
@@ -169,6 +171,7 @@ const LOADER = `
 
 function launch(script: URL | string, plan: ThreadPlan): Worker {
   const isBundled = typeof script === "string";
+  const { Worker } = process.getBuiltinModule("node:worker_threads");
   return new Worker(isBundled ? LOADER : script, {
     eval: isBundled,
     name: "quorate-member",

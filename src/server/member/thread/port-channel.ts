@@ -1,6 +1,6 @@
 /** The program's end of the port to its member: a channel like that over a socket, to a member that is always near. */
 
-import { type MessagePort, receiveMessageOnPort } from "node:worker_threads";
+import type { MessagePort } from "node:worker_threads";
 import {
   CallFailure,
   type Channel,
@@ -20,6 +20,8 @@ import type { FromMember, FromProgram, Metadata } from "./protocol.ts";
 export class PortChannel implements Channel {
   readonly endpoint: string;
   readonly #port: MessagePort;
+  /** Not imported, because every program that imports the library loads this file. */
+  readonly #receiveMessage = process.getBuiltinModule("node:worker_threads").receiveMessageOnPort;
   readonly #clock: Clock;
   readonly #parcels: Parcels<FromProgram>;
   readonly #calls = new PendingMap<Receiver>();
@@ -113,7 +115,7 @@ export class PortChannel implements Channel {
     if (this.#isTaking || this.#over !== null) return false;
     let heard = false;
     for (;;) {
-      const next: { readonly message: Parcel } | undefined = receiveMessageOnPort(this.#port);
+      const next: { readonly message: Parcel } | undefined = this.#receiveMessage(this.#port);
       if (next === undefined) return heard;
       heard = true;
       this.#takeAll(next.message);
