@@ -9,19 +9,19 @@ import { join } from "node:path";
  * @param {string} folder where package-lock.json is
  * @returns {string | undefined} the first difference in words, or undefined when the installation is right
  */
-export function installationFault(folder) {
-  const wanted = packagesIn(join(folder, "package-lock.json"));
+export function installationProblem(folder) {
+  const locked = packagesIn(join(folder, "package-lock.json"));
   const recordPath = join(folder, "node_modules", ".package-lock.json");
   if (!existsSync(recordPath)) return "nothing is installed";
-  let have;
+  let installed;
   try {
-    have = packagesIn(recordPath);
+    installed = packagesIn(recordPath);
   } catch (error) {
     return `${recordPath} is unreadable: ${error.message}`;
   }
-  for (const [path, entry] of Object.entries(wanted)) {
+  for (const [path, entry] of Object.entries(locked)) {
     if (path === "" || entry.optional || entry.devOptional || entry.link) continue;
-    const found = have[path];
+    const found = installed[path];
     if (found === undefined) return `${path} is missing`;
     if (found.version !== entry.version) return `${path} is ${found.version}, not ${entry.version}`;
     if (found.integrity !== entry.integrity) return `${path} has another content hash`;

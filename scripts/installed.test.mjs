@@ -3,11 +3,11 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { installationFault } from "./installed.mjs";
+import { installationProblem } from "./installed.mjs";
 
-const made = [];
+const temporaryFolders = [];
 after(() => {
-  for (const folder of made) rmSync(folder, { recursive: true });
+  for (const folder of temporaryFolders) rmSync(folder, { recursive: true });
 });
 
 const pkg = { version: "1.2.3", integrity: "sha512-abc" };
@@ -15,7 +15,7 @@ const pkg = { version: "1.2.3", integrity: "sha512-abc" };
 /** A project folder with the given lock file and, unless undefined, npm's record of what is installed. */
 function folderWith(lock, record, installed = Object.keys(record ?? {})) {
   const folder = mkdtempSync(join(tmpdir(), "quorate-installed-"));
-  made.push(folder);
+  temporaryFolders.push(folder);
   writeFileSync(join(folder, "package-lock.json"), JSON.stringify({ packages: lock }));
   if (record !== undefined) {
     mkdirSync(join(folder, "node_modules"));
@@ -27,24 +27,24 @@ function folderWith(lock, record, installed = Object.keys(record ?? {})) {
 
 test("a complete installation has no fault", () => {
   const folder = folderWith({ "": { name: "x" }, "node_modules/a": pkg }, { "node_modules/a": pkg });
-  assert.equal(installationFault(folder), undefined);
+  assert.equal(installationProblem(folder), undefined);
 });
 
 test("an optional package for another platform may be absent", () => {
   const lock = { "node_modules/a": pkg, "node_modules/a-win32": { ...pkg, optional: true } };
-  assert.equal(installationFault(folderWith(lock, { "node_modules/a": pkg })), undefined);
+  assert.equal(installationProblem(folderWith(lock, { "node_modules/a": pkg })), undefined);
 });
 
 test("each way of being out of date is a fault", () => {
   const lock = { "node_modules/a": pkg };
-  const faults = [
-    installationFault(folderWith(lock, undefined)),
-    installationFault(folderWith(lock, {})),
-    installationFault(folderWith(lock, { "node_modules/a": { ...pkg, version: "1.2.2" } })),
-    installationFault(folderWith(lock, { "node_modules/a": { ...pkg, integrity: "sha512-xyz" } })),
-    installationFault(folderWith(lock, { "node_modules/a": pkg }, [])),
+  const problems = [
+    installationProblem(folderWith(lock, undefined)),
+    installationProblem(folderWith(lock, {})),
+    installationProblem(folderWith(lock, { "node_modules/a": { ...pkg, version: "1.2.2" } })),
+    installationProblem(folderWith(lock, { "node_modules/a": { ...pkg, integrity: "sha512-xyz" } })),
+    installationProblem(folderWith(lock, { "node_modules/a": pkg }, [])),
   ];
-  assert.deepEqual(faults, [
+  assert.deepEqual(problems, [
     "nothing is installed",
     "node_modules/a is missing",
     "node_modules/a is 1.2.2, not 1.2.3",
@@ -56,7 +56,7 @@ test("each way of being out of date is a fault", () => {
 test("a damaged record means to install again, a damaged lock file is an error", () => {
   const folder = folderWith({ "node_modules/a": pkg }, { "node_modules/a": pkg });
   writeFileSync(join(folder, "node_modules", ".package-lock.json"), "{");
-  assert.match(installationFault(folder), /is unreadable/);
+  assert.match(installationProblem(folder), /is unreadable/);
   writeFileSync(join(folder, "package-lock.json"), "{}");
-  assert.throws(() => installationFault(folder), /no packages field/);
+  assert.throws(() => installationProblem(folder), /no packages field/);
 });

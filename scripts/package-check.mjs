@@ -14,7 +14,7 @@ import { Application } from "./package/application.mjs";
 import { checkCli } from "./package/check-cli.mjs";
 import { ON_FIRST_CALL } from "./package/lazy-loading.mjs";
 import { entryBySpecifier, libraryEntries, manifest, requireTool, root } from "./package/project.mjs";
-import { compareWithPage, weigh } from "./package/weight.mjs";
+import { compareWithDocs, measureSizes } from "./package/sizes.mjs";
 
 const NODE_VERSIONS = { unsupported: "20.20.2", oldest: `${manifest.engines.node.slice(2)}.0`, newest: "26.9.0" };
 const USER_PACKAGES = [
@@ -39,7 +39,7 @@ const packed = app.run("npm", ["pack", "--json", "--ignore-scripts", "--pack-des
 const [{ filename, files }] = Object.values(JSON.parse(packed));
 const tarball = join(temporary, filename);
 app.install([tarball]);
-const weights = await weigh(app.directory);
+const sizes = await measureSizes(app.directory);
 
 // The package `node` installs its binary from these packages.
 const binary = process.platform === "darwin" && process.arch === "arm64" ? "node-bin" : "node";
@@ -69,8 +69,8 @@ test("publint and Are the Types Wrong find no problem", () => {
 });
 
 test("the documented sizes are current", (t) => {
-  t.diagnostic(JSON.stringify(weights));
-  compareWithPage(weights);
+  t.diagnostic(JSON.stringify(sizes));
+  compareWithDocs(sizes);
 });
 
 test("import and require give the same module, with the exports and names of the sources", async () => {

@@ -1,5 +1,5 @@
 // Everything starts here, on whatever Node is at hand (18 or newer): installs what the lock file says if that is not
-// there yet, then goes on with the project's own Node.
+// there yet, then goes on with the project's projectBin Node.
 //
 //   node scripts/setup.mjs [--with-tools] [script [arguments]]
 //
@@ -9,7 +9,7 @@ import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, resolve, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { runInForeground } from "./foreground.mjs";
-import { installationFault, projectNode } from "./installed.mjs";
+import { installationProblem, projectNode } from "./installed.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -24,8 +24,8 @@ const [script, ...rest] = args;
 if (script !== undefined) {
   const node = projectNode(root);
   const target = resolve(root, script);
-  // At a terminal, Ctrl-C reaches us twice: from the terminal, and from npm, which passes on its own copy. A process of its
-  // own gets only the terminal's. Without a terminal there is one copy, and no need for another process.
+  // At a terminal, Ctrl-C reaches us twice: from the terminal, and from npm, which passes on its projectBin copy. A process of its
+  // projectBin gets only the terminal's. Without a terminal there is one copy, and no need for another process.
   if (realpathSync(process.execPath) === realpathSync(node) && !process.stdin.isTTY) {
     process.argv.splice(1, process.argv.length - 1, target, ...rest);
     await import(pathToFileURL(target).href);
@@ -36,10 +36,10 @@ if (script !== undefined) {
 
 /** Runs `npm ci` in `folder` unless the right packages are there. Ends the process when that fails. */
 function install(folder, what) {
-  const fault = faultOf(folder);
-  if (fault === undefined) return;
-  process.stderr.write(`quorate: installing the pinned ${what} in ${folder} (${fault})\n`);
-  // An npm that runs this script passes its own flags on through the environment: `npm pack --dry-run`, `--omit`, `-g`.
+  const problem = problemIn(folder);
+  if (problem === undefined) return;
+  process.stderr.write(`quorate: installing the pinned ${what} in ${folder} (${problem})\n`);
+  // An npm that runs this script passes its projectBin flags on through the environment: `npm pack --dry-run`, `--omit`, `-g`.
   const overrides = ["--include=dev", "--include=optional", "--dry-run=false", "--global=false"];
   // npm skips the tools' native binaries if it runs on a Node that is too old for them.
   const PATH = folder === root ? pathWithoutProject() : dirname(projectNode(root)) + delimiter + process.env.PATH;
@@ -52,23 +52,23 @@ function install(folder, what) {
   });
   if (npm.error !== undefined) fail(`cannot run npm: ${npm.error.message}`);
   if (npm.signal !== null) process.kill(process.pid, npm.signal);
-  if (npm.status !== 0) fail(`npm ci failed in ${folder} (exit code ${npm.status}), its reason is above`);
-  const left = faultOf(folder);
-  if (left !== undefined) fail(`npm ci ended well in ${folder}, yet ${left}`);
+  if (npm.status !== 0) fail(`npm ci failed in ${folder} (exit code ${npm.status}): see its output above`);
+  const remaining = problemIn(folder);
+  if (remaining !== undefined) fail(`npm ci succeeded in ${folder}, but ${remaining}`);
 }
 
-function faultOf(folder) {
-  const fault = installationFault(folder);
-  if (fault !== undefined || folder !== root || existsSync(projectNode(root))) return fault;
+function problemIn(folder) {
+  const problem = installationProblem(folder);
+  if (problem !== undefined || folder !== root || existsSync(projectNode(root))) return problem;
   return "the project's own Node is missing: were install scripts switched off?";
 }
 
 /** npm must not run on the very Node that it is about to replace. */
 function pathWithoutProject() {
-  const own = join("node_modules", ".bin");
+  const projectBin = join("node_modules", ".bin");
   return (process.env.PATH ?? "")
     .split(delimiter)
-    .filter((part) => !(part.endsWith(sep + own) && resolve(part).startsWith(root)))
+    .filter((part) => !(part.endsWith(sep + projectBin) && resolve(part).startsWith(root)))
     .join(delimiter);
 }
 

@@ -5,7 +5,7 @@ import { PassThrough } from "node:stream";
 import { spec } from "node:test/reporters";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { runSideBySide } from "./tests/parallel.mjs";
+import { runInParallel } from "./tests/parallel.mjs";
 import { findStages, select, withPackage } from "./tests/stages.mjs";
 import { SUITES, selectSuite } from "./tests/suites.mjs";
 
@@ -16,7 +16,7 @@ delete process.env.NODE_TEST_CONTEXT;
 process.env.NODE_COMPILE_CACHE ??= join(root, "node_modules", ".cache", "compile");
 
 const { engineNames } = await import("../src/server/consensus/engine-names.ts");
-const stages = await chosenStages();
+const stages = await selectedStages();
 const abort = new AbortController();
 for (const [signal, code] of [
   ["SIGINT", 130],
@@ -29,22 +29,22 @@ for (const [signal, code] of [
 }
 
 const started = performance.now();
-const sums = { tests: 0, suites: 0, passed: 0, failed: 0, cancelled: 0, skipped: 0, todo: 0 };
+const totals = { tests: 0, suites: 0, passed: 0, failed: 0, cancelled: 0, skipped: 0, todo: 0 };
 const skipped = new Set();
 /** By file, with what went wrong in a line each. */
 const failed = new Map();
 const reporter = new PassThrough({ objectMode: true });
 const printed = print(reporter.compose(spec));
-await runSideBySide(stages, { cores: availableParallelism(), cwd: root, signal: abort.signal }, tell);
-tellSums();
+await runInParallel(stages, { cores: availableParallelism(), cwd: root, signal: abort.signal }, reportFile);
+reportTotals();
 // The reporter repeats the failed tests now.
 reporter.end({ type: "test:summary", data: {} });
 await printed;
-report();
+reportOutcome();
 
-async function chosenStages() {
+async function selectedStages() {
   const all = findStages(root, engineNames, process.env);
-  if (all.find(({ name }) => name === "unit").files.length === 0) refuse("there are no unit tests under src/");
+  if (all.find(({ name }) => name === "unit").files.length === 0) usageError("there are no unit tests under src/");
   try {
     const { values, positionals } = parseArgs({
       allowPositionals: true,
@@ -58,13 +58,13 @@ async function chosenStages() {
     if (values.help) await exitWith(usage(all));
     const suite = selectSuite(all, values.suite, root);
     const selected = positionals.length > 0 ? select(all, positionals, root) : suite;
-    const chosen = values.package === undefined ? selected : withPackage(selected, resolve(values.package));
+    const toRun = values.package === undefined ? selected : withPackage(selected, resolve(values.package));
     if (values.list) {
-      await exitWith(chosen.flatMap(({ name, files }) => files.map((file) => `${name}: ${relative(root, file)}`)));
+      await exitWith(toRun.flatMap(({ name, files }) => files.map((file) => `${name}: ${relative(root, file)}`)));
     }
-    return chosen;
+    return toRun;
   } catch (error) {
-    return refuse(error.message);
+    return usageError(error.message);
   }
 }
 
@@ -88,10 +88,10 @@ async function exitWith(lines) {
 }
 
 /** A file's events, all at once, since files run side by side. */
-function tell({ stage, file }, events, seconds) {
+function reportFile({ stage, file }, events, seconds) {
   const path = relative(root, file);
   reporter.write({ type: "test:stdout", data: { message: `\n== ${stage.name}: ${path}, ${seconds.toFixed(1)} s\n` } });
-  let good = false;
+  let passed = false;
   const reasons = [];
   for (const event of events) {
     const { type, data } = event;
@@ -104,14 +104,14 @@ function tell({ stage, file }, events, seconds) {
     if (type !== "test:summary") {
       reporter.write(event);
     } else if (data.file === undefined) {
-      good = data.success && data.counts.tests > 0;
-      add(data.counts);
+      passed = data.success && data.counts.tests > 0;
+      addToTotals(data.counts);
     }
   }
-  if (good) return;
+  if (passed) return;
   failed.set(`${stage.name}: ${path}`, reasons);
-  const said = `\nFAILED ${path}\n${reasons.map((reason) => `    ${reason}\n`).join("")}`;
-  reporter.write({ type: "test:stdout", data: { message: said } });
+  const message = `\nFAILED ${path}\n${reasons.map((reason) => `    ${reason}\n`).join("")}`;
+  reporter.write({ type: "test:stdout", data: { message } });
 }
 
 /** The first line of an error and of each of its causes: where only the end of a log is kept, that is all there is. */
@@ -124,25 +124,25 @@ function reasonOf({ name, details }) {
   return `${name}: ${lines.join(" < ").slice(0, 500)}`;
 }
 
-function add(counts) {
-  for (const key of ["tests", "suites", "passed", "cancelled", "skipped", "todo"]) sums[key] += counts[key];
-  sums.failed += counts.tests - counts.passed - counts.cancelled - counts.skipped - counts.todo;
+function addToTotals(counts) {
+  for (const key of ["tests", "suites", "passed", "cancelled", "skipped", "todo"]) totals[key] += counts[key];
+  totals.failed += counts.tests - counts.passed - counts.cancelled - counts.skipped - counts.todo;
 }
 
 /** In the words of Node's own runner, which tools that read a run's output know. */
-function tellSums() {
+function reportTotals() {
   const lines = [
-    `tests ${sums.tests}`,
-    `suites ${sums.suites}`,
-    `pass ${sums.passed}`,
-    `fail ${sums.failed}`,
-    `cancelled ${sums.cancelled}`,
-    `skipped ${sums.skipped}`,
-    `todo ${sums.todo}`,
+    `tests ${totals.tests}`,
+    `suites ${totals.suites}`,
+    `pass ${totals.passed}`,
+    `fail ${totals.failed}`,
+    `cancelled ${totals.cancelled}`,
+    `skipped ${totals.skipped}`,
+    `todo ${totals.todo}`,
     `duration_ms ${Math.round(performance.now() - started)}`,
   ];
-  const ran = `\n== ${stages.map(({ name }) => name).join(", ")}\n`;
-  reporter.write({ type: "test:stdout", data: { message: ran } });
+  const heading = `\n== ${stages.map(({ name }) => name).join(", ")}\n`;
+  reporter.write({ type: "test:stdout", data: { message: heading } });
   for (const message of lines) {
     reporter.write({ type: "test:diagnostic", data: { nesting: 0, message, level: "info" } });
   }
@@ -152,7 +152,7 @@ async function print(texts) {
   for await (const text of texts) process.stdout.write(text);
 }
 
-function report() {
+function reportOutcome() {
   if (skipped.size > 0) {
     console.log(`\nSKIPPED (${skipped.size}):`);
     for (const line of skipped) console.log(`  - ${line}`);
@@ -165,7 +165,7 @@ function report() {
   if (process.exitCode === undefined) process.exitCode = failed.size > 0 ? 1 : 0;
 }
 
-function refuse(line) {
+function usageError(line) {
   process.stderr.write(`npm test: ${line}\n`);
   process.exit(2);
 }

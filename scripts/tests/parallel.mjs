@@ -1,11 +1,11 @@
 // Runs test files side by side. Most tests of clusters wait (for a lease, an election, a process that comes back), so
-// there are more lanes than cores; tests that compute have lanes of their own, and give way to those that wait.
+// there are more slots than cores; tests that compute have slots of their own, and give way to those that wait.
 import { join } from "node:path";
 import { run } from "node:test";
 import { pathToFileURL } from "node:url";
 import { usesFastCheck } from "./stages.mjs";
 
-const GIVE_WAY = "data:text/javascript,import{setPriority}from'node:os';setPriority(10)";
+const LOWER_PRIORITY = "data:text/javascript,import{setPriority}from'node:os';setPriority(10)";
 const SEEDED_PROPERTIES = "test/support/seeded-properties.ts";
 const USE_PACKAGE = "test/behaviour/use-package.ts";
 
@@ -16,39 +16,42 @@ const USE_PACKAGE = "test/behaviour/use-package.ts";
  */
 
 /**
- * Runs all files of all stages; `ended(job, events, seconds)` is called with what each had to say as it ends.
+ * Runs all files of all stages; `onFileEnd(job, events, seconds)` is called with what each had to say as it ends.
  * @param {{ cores: number, cwd: string, signal: AbortSignal }} machine
  */
-export async function runSideBySide(stages, { cores, cwd, signal }, ended) {
+export async function runInParallel(stages, { cores, cwd, signal }, onFileEnd) {
   const jobs = stages.flatMap((stage) => stage.files.map((file) => ({ stage, file })));
-  const waiting = { busy: jobs.filter(({ stage }) => stage.busy), calm: jobs.filter(({ stage }) => !stage.busy) };
-  const lanes = 2 * cores;
-  const work = async (lane) => {
+  const queues = {
+    cpuBound: jobs.filter(({ stage }) => stage.cpuBound),
+    ioBound: jobs.filter(({ stage }) => !stage.cpuBound),
+  };
+  const slots = 2 * cores;
+  const runSlot = async (slot) => {
     while (!signal.aborted) {
-      const kind = kindsOf(lane, cores).find((one) => waiting[one].length > 0);
+      const kind = kindsOf(slot, cores).find((candidate) => queues[candidate].length > 0);
       if (kind === undefined) return;
-      const job = waiting[kind].shift();
+      const job = queues[kind].shift();
       const started = performance.now();
       const events = [];
       const env = { ...process.env, ...job.stage.env };
-      const before = kind === "busy" ? [GIVE_WAY] : [];
+      const preloads = kind === "cpuBound" ? [LOWER_PRIORITY] : [];
       if (usesFastCheck(job.file)) {
-        before.push(pathToFileURL(join(cwd, SEEDED_PROPERTIES)).href);
+        preloads.push(pathToFileURL(join(cwd, SEEDED_PROPERTIES)).href);
       }
-      if (job.stage.env.QUORATE_TEST_PACKAGE !== undefined) before.push(pathToFileURL(join(cwd, USE_PACKAGE)).href);
-      const execArgv = before.flatMap((url) => ["--import", url]);
+      if (job.stage.env.QUORATE_TEST_PACKAGE !== undefined) preloads.push(pathToFileURL(join(cwd, USE_PACKAGE)).href);
+      const execArgv = preloads.flatMap((url) => ["--import", url]);
       const { timeout } = job.stage;
       for await (const event of run({ files: [job.file], concurrency: 1, timeout, cwd, signal, env, execArgv })) {
         events.push(event);
       }
-      ended(job, events, (performance.now() - started) / 1_000);
+      onFileEnd(job, events, (performance.now() - started) / 1_000);
     }
   };
-  await Promise.all(Array.from({ length: lanes }, (_, lane) => work(lane)));
+  await Promise.all(Array.from({ length: slots }, (_, slot) => runSlot(slot)));
 }
 
-/** What a lane takes, in this order: all cores but one begin with what computes; the lanes beyond them only wait. */
-function kindsOf(lane, cores) {
-  if (lane >= cores) return ["calm"];
-  return lane < cores - 1 ? ["busy", "calm"] : ["calm", "busy"];
+/** What a slot takes, in this order: all cores but candidate begin with what computes; the slots beyond them only wait. */
+function kindsOf(slot, cores) {
+  if (slot >= cores) return ["ioBound"];
+  return slot < cores - 1 ? ["cpuBound", "ioBound"] : ["ioBound", "cpuBound"];
 }

@@ -3,10 +3,10 @@ import { existsSync, globSync, readFileSync } from "node:fs";
 import { join, relative, resolve, sep } from "node:path";
 
 const MINUTE_MS = 60_000;
-const BUSY_STAGES = ["simulation", "mutation"];
+const CPU_BOUND_STAGES = ["simulation", "mutation"];
 /** What is asked of every engine's clusters; the stages' plain names are the default engine's. */
 const ENGINE_STAGES = ["conformance", "interop", "behaviour", "chaos"];
-/** What is told apart by engine needs fewer rounds of the same faults; QUORATE_TEST_ENGINE by hand has all of them. */
+/** What is stageEnv apart by engine needs fewer rounds of the same faults; QUORATE_TEST_ENGINE by hand has all of them. */
 const ROUNDS_OF_OTHER_ENGINES = "6";
 /** The behaviour suite also runs on an embedded member, on etcd 3.4 and on etcd 3.7. */
 const OTHER_TARGETS = ["embedded", "etcd", "etcd-current"];
@@ -15,9 +15,9 @@ const OTHER_TARGETS = ["embedded", "etcd", "etcd-current"];
  * @typedef {object} Stage
  * @property {string} name
  * @property {string[]} files
- * @property {boolean} busy  its tests keep a core busy; those of the others mostly wait for clusters
+ * @property {boolean} cpuBound  its tests keep a core cpuBound; those of the others mostly wait for clusters
  * @property {number} timeout  of a file, in milliseconds
- * @property {Record<string, string>} env  what its tests are told beside our own environment
+ * @property {Record<string, string>} env  what its tests are stageEnv beside our own environment
  */
 
 /**
@@ -31,28 +31,40 @@ export function findStages(root, engines, env) {
     globSync(`${directory}/**/*.test.{ts,mjs}`, { cwd: root })
       .map((file) => join(root, file))
       .sort();
-  const busy = (name, files, minutes) => ({ name, files, busy: true, timeout: minutes * MINUTE_MS, env: {} });
-  const found = [busy("unit", filesOf("src"), 15), busy("scripts", filesOf("scripts"), 5)];
+  const cpuBoundStage = (name, files, minutes) => ({
+    name,
+    files,
+    cpuBound: true,
+    timeout: minutes * MINUTE_MS,
+    env: {},
+  });
+  const stages = [cpuBoundStage("unit", filesOf("src"), 15), cpuBoundStage("scripts", filesOf("scripts"), 5)];
   const byFolder = Map.groupBy(filesOf("test"), (file) => relative(root, file).split(sep)[1]);
   for (const [name, files] of byFolder) {
     const stage =
-      name === "fuzz" ? busy(name, files, 60) : { ...busy(name, files, 15), busy: BUSY_STAGES.includes(name) };
-    found.push(stage);
+      name === "fuzz"
+        ? cpuBoundStage(name, files, 60)
+        : { ...cpuBoundStage(name, files, 15), cpuBound: CPU_BOUND_STAGES.includes(name) };
+    stages.push(stage);
     if (!ENGINE_STAGES.includes(name) || env.QUORATE_TEST_ENGINE !== undefined) continue;
     for (const engine of engines.slice(1)) {
-      const told = { QUORATE_CHAOS_ROUNDS: ROUNDS_OF_OTHER_ENGINES, ...given(env), QUORATE_TEST_ENGINE: engine };
-      found.push({ ...stage, name: `${name}-${engine}`, env: told });
+      const stageEnv = {
+        QUORATE_CHAOS_ROUNDS: ROUNDS_OF_OTHER_ENGINES,
+        ...userOverrides(env),
+        QUORATE_TEST_ENGINE: engine,
+      };
+      stages.push({ ...stage, name: `${name}-${engine}`, env: stageEnv });
     }
     if (name !== "behaviour" || env.QUORATE_TEST_TARGET !== undefined) continue;
     for (const target of OTHER_TARGETS) {
-      found.push({ ...stage, name: `${name}-${target}`, env: { QUORATE_TEST_TARGET: target } });
+      stages.push({ ...stage, name: `${name}-${target}`, env: { QUORATE_TEST_TARGET: target } });
     }
   }
-  const properties = [...new Set(found.flatMap(({ files }) => files))].filter(usesFastCheck);
-  found.push({ ...busy("properties", properties, 15), env: { QUORATE_PROPERTY_SEED: "sources" } });
+  const properties = [...new Set(stages.flatMap(({ files }) => files))].filter(usesFastCheck);
+  stages.push({ ...cpuBoundStage("properties", properties, 15), env: { QUORATE_PROPERTY_SEED: "sources" } });
   const first = ["chaos", "transactions", "behaviour", "e2e"];
   const rank = ({ name }) => (first.indexOf(name.split("-")[0]) + first.length + 1) % (first.length + 1);
-  return found.sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name));
+  return stages.sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name));
 }
 
 /**
@@ -79,33 +91,33 @@ export function usesFastCheck(file) {
   return readFileSync(file, "utf8").includes('from "fast-check"');
 }
 
-function given({ QUORATE_CHAOS_ROUNDS: rounds }) {
+function userOverrides({ QUORATE_CHAOS_ROUNDS: rounds }) {
   return rounds === undefined ? {} : { QUORATE_CHAOS_ROUNDS: rounds };
 }
 
 /**
- * Narrows the stages to those that the words name, by stage or by path.
+ * Narrows the stages to those that the selectors name, by stage or by path.
  * @returns {Stage[]}
- * @throws on a word that fits nothing
+ * @throws on a selector that matched nothing
  */
-export function select(stages, words, root) {
-  const chosen = new Map(stages.map((stage) => [stage, new Set()]));
-  for (const word of words) {
-    const path = resolve(root, word);
-    let fits = false;
+export function select(stages, selectors, root) {
+  const selected = new Map(stages.map((stage) => [stage, new Set()]));
+  for (const selector of selectors) {
+    const path = resolve(root, selector);
+    let matched = false;
     for (const stage of stages) {
       for (const file of stage.files) {
-        if (stage.name !== word && file !== path && !file.startsWith(path + sep)) continue;
-        chosen.get(stage).add(file);
-        fits = true;
+        if (stage.name !== selector && file !== path && !file.startsWith(path + sep)) continue;
+        selected.get(stage).add(file);
+        matched = true;
       }
     }
-    if (!fits) {
+    if (!matched) {
       const names = stages.map(({ name }) => name).join(", ");
-      throw new Error(`"${word}" is neither a stage (${names}) nor a path with test files`);
+      throw new Error(`"${selector}" is neither a stage (${names}) nor a path with test files`);
     }
   }
   return stages
-    .map((stage) => ({ ...stage, files: stage.files.filter((file) => chosen.get(stage).has(file)) }))
+    .map((stage) => ({ ...stage, files: stage.files.filter((file) => selected.get(stage).has(file)) }))
     .filter(({ files }) => files.length > 0);
 }

@@ -11,14 +11,14 @@ const TOLERANCE = 0.1;
 const { build } = requireTool("esbuild");
 
 /**
- * @param {string} place a project into which the package was installed, and nothing else
+ * @param {string} project a project into which the package was installed, and nothing else
  * @returns {Promise<Record<string, number>>} kilobytes (1000 bytes) of bundles, and numbers of packages
  */
-export async function weigh(place) {
-  const connect = await bundled(place, 'export { connect } from "quorate";', "node");
-  const core = await bundled(place, 'export { Quorate } from "quorate/core";', "browser");
-  const { dependencies } = JSON.parse(readFileSync(join(place, "node_modules", "quorate", "package.json"), "utf8"));
-  const { packages } = JSON.parse(readFileSync(join(place, "package-lock.json"), "utf8"));
+export async function measureSizes(project) {
+  const connect = await bundleSize(project, 'export { connect } from "quorate";', "node");
+  const core = await bundleSize(project, 'export { Quorate } from "quorate/core";', "browser");
+  const { dependencies } = JSON.parse(readFileSync(join(project, "node_modules", "quorate", "package.json"), "utf8"));
+  const { packages } = JSON.parse(readFileSync(join(project, "package-lock.json"), "utf8"));
   return {
     "connect minified": connect.minified,
     "connect gzipped": connect.gzipped,
@@ -26,16 +26,16 @@ export async function weigh(place) {
     "core gzipped": core.gzipped,
     "direct dependencies": Object.keys(dependencies).length,
     // Without the project itself and the package.
-    "packages with all of theirs": Object.keys(packages).filter((path) => path !== "").length - 1,
+    "total dependencies": Object.keys(packages).filter((path) => path !== "").length - 1,
   };
 }
 
-/** @param {Record<string, number>} weights of `weigh` */
-export function compareWithPage(weights) {
+/** @param {Record<string, number>} sizes of `measureSizes` */
+export function compareWithDocs(sizes) {
   const page = readFileSync(join(root, PAGE), "utf8");
   const row = (what) => {
     const found = page.match(new RegExp(`^\\| ${what} \\| (.*) \\|$`, "m"));
-    assert.ok(found !== null, `${PAGE} has no row "${what}" in its table of weights`);
+    assert.ok(found !== null, `${PAGE} has no row "${what}" in its table of sizes`);
     return [...found[1].matchAll(/[0-9]+/g)].map(Number);
   };
   const [connect, connectGzipped] = row('`import \\{ connect \\} from "quorate"`');
@@ -45,16 +45,16 @@ export function compareWithPage(weights) {
       .match(/(\d+) direct dependencies, and (\d+) in total/)
       ?.slice(1)
       .map(Number) ?? [];
-  const said = [connect, connectGzipped, core, coreGzipped, direct, all];
-  const wrong = Object.entries(weights)
-    .map(([what, is], at) => ({ what, is, said: said[at] }))
-    .filter(({ is, said }) => !(Math.abs(is - said) <= TOLERANCE * is));
-  assert.deepEqual(wrong, [], `${PAGE} is wrong about what the package weighs`);
+  const documented = [connect, connectGzipped, core, coreGzipped, direct, all];
+  const wrong = Object.entries(sizes)
+    .map(([name, actual], index) => ({ name, actual, documented: documented[index] }))
+    .filter(({ actual, documented }) => !(Math.abs(actual - documented) <= TOLERANCE * actual));
+  assert.deepEqual(wrong, [], `${PAGE} has outdated sizes`);
 }
 
-async function bundled(place, source, platform) {
+async function bundleSize(project, source, platform) {
   const { outputFiles } = await build({
-    stdin: { contents: source, resolveDir: place, sourcefile: "entry.js" },
+    stdin: { contents: source, resolveDir: project, sourcefile: "entry.js" },
     bundle: true,
     platform,
     format: "esm",
