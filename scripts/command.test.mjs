@@ -1,4 +1,4 @@
-// bin/quorate in its two lives, each as a small copy: a checkout (src/ is there) and a package (dist/ is there).
+// Tests bin/quorate in minimal copies of both layouts: a checkout (with src/) and a package (with dist/).
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ after(() => {
   for (const folder of temporaryFolders) rmSync(folder, { recursive: true });
 });
 
-/** A folder with bin/ and the given files. */
+/** Creates a temporary folder with bin/ and the given files. */
 function createLayout(files) {
   const folder = mkdtempSync(join(tmpdir(), "quorate-command-"));
   temporaryFolders.push(folder);
@@ -25,7 +25,7 @@ function createLayout(files) {
   return folder;
 }
 
-/** Runs the copy's command. `nodeVersion` makes this Node claim another version. */
+/** Runs bin/quorate in `folder`. `nodeVersion` overrides the version that Node reports. */
 function quorate(folder, args, nodeVersion) {
   const preload = join(folder, "version.cjs");
   writeFileSync(
@@ -40,17 +40,17 @@ function quorate(folder, args, nodeVersion) {
 const main = "const args: readonly string[] = process.argv.slice(2); console.log(args.join()); process.exitCode = 5;";
 const compiled = main.replace(": readonly string[]", "");
 
-test("a checkout runs its sources, with the arguments and the exit code", () => {
+test("a checkout runs its sources, and passes on the arguments and the exit code", () => {
   const result = quorate(createLayout({ "src/cli/main.ts": main }), ["put", "a b"]);
   assert.deepEqual(result, { status: 5, stdout: "put,a b\n", stderr: "" });
 });
 
-test("a package runs what was compiled", () => {
+test("a package runs its compiled files", () => {
   const result = quorate(createLayout({ "dist/cli/main.js": compiled }), ["get", "k"], "22.12.0");
   assert.deepEqual(result, { status: 5, stdout: "get,k\n", stderr: "" });
 });
 
-test("a Node below the package's floor is one clear line and exit code 2", () => {
+test("a package on an unsupported Node prints one error line and exits with code 2", () => {
   for (const version of ["22.11.0", "20.19.0", "12.0.0"]) {
     const { status, stdout, stderr } = quorate(createLayout({ "dist/cli/main.js": compiled }), [], version);
     assert.deepEqual({ status, stdout }, { status: 2, stdout: "" });
@@ -58,13 +58,13 @@ test("a Node below the package's floor is one clear line and exit code 2", () =>
   }
 });
 
-test("an old Node in a checkout without packages is told to install them", () => {
+test("a checkout without dependencies on an old Node tells the user to run npm ci", () => {
   const { status, stderr } = quorate(createLayout({ "src/cli/main.ts": main }), [], "22.12.0");
   assert.equal(status, 2);
   assert.match(stderr, /^quorate: Node 22\.12\.0 cannot run the sources.* npm ci\n$/);
 });
 
-test("an old Node in a checkout hands over to the project's own", (t) => {
+test("a checkout on an old Node switches to the project's pinned Node", (t) => {
   if (process.platform === "win32") return t.skip("needs a shell script as the other Node");
   const folder = createLayout({ "src/cli/main.ts": main });
   mkdirSync(join(folder, "node_modules", "node", "bin"), { recursive: true });
@@ -74,7 +74,7 @@ test("an old Node in a checkout hands over to the project's own", (t) => {
   assert.deepEqual(quorate(folder, ["del", "k"], "20.19.0"), { status: 5, stdout: "del,k\n", stderr: "" });
 });
 
-test("a package without its compiled files says so", () => {
+test("a package without its compiled files tells the user to reinstall it", () => {
   const { status, stderr } = quorate(createLayout({}), []);
   assert.equal(status, 2);
   assert.match(stderr, /^quorate: the package is incomplete, .*main\.js is missing: reinstall it\n$/);

@@ -1,5 +1,5 @@
-// `npm run example NAME`: runs a program of examples/ from the sources, as it would run with the package installed: what
-// it imports as "quorate" and the like is src/. It looks for a cluster at QUORATE_ENDPOINTS, or at `npm start`'s.
+// `npm run example NAME`: runs a program from examples/, with its imports of "quorate" resolved to src/. The program
+// connects to QUORATE_ENDPOINTS, or to the cluster of `npm start`.
 //
 //   npm run example mutex
 //   npm run example recipes/migrations

@@ -1,25 +1,25 @@
-// Runs a program in this process's place, as nearly as Node allows: it gets the terminal, the signals, and its exit
-// code becomes ours. Plain JavaScript that Node 18 can run.
+// Approximates exec(): the child process gets the terminal and the signals, and this process exits with its status.
+// This file must run on Node 18.
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 
 const FORWARDED = ["SIGINT", "SIGTERM", "SIGHUP"];
 
 /**
- * Starts `command` with `args` on our own stdin, stdout and stderr. When it ends, this process ends the same way: with
- * its exit code, or by the signal that killed it.
+ * Starts `command` with this process's stdin, stdout and stderr. This process then exits with the child's exit code, or
+ * by the signal that killed the child.
  *
  * @param {string} command path of an executable
- * @param {readonly string[]} args its arguments
+ * @param {readonly string[]} args
  * @param {import("node:child_process").SpawnOptions} [options] cwd and env, as for spawn
- * @returns {import("node:child_process").ChildProcess} the running program
+ * @returns {import("node:child_process").ChildProcess}
  */
 export function runInForeground(command, args, options = {}) {
   const child = spawn(command, args, { ...options, stdio: "inherit" });
   for (const signal of FORWARDED) {
     process.on(signal, () => {
-      // Ctrl-C goes from the terminal to the whole foreground group, so the child has it already. A second copy would
-      // look like an impatient user.
+      // The terminal sends Ctrl-C to the whole foreground process group. The child would take a forwarded copy for a
+      // second Ctrl-C.
       if (signal === "SIGINT" && process.stdin.isTTY) return;
       child.kill(signal);
     });
@@ -31,7 +31,7 @@ export function runInForeground(command, args, options = {}) {
   child.on("exit", (code, signal) => {
     if (signal === null) process.exit(code ?? 1);
     for (const name of FORWARDED) process.removeAllListeners(name);
-    // Dying of the same signal tells our parent the truth; where a signal cannot do that, the shell's number does.
+    // Raise the same signal, so that the parent sees it. If it is not fatal here, exit with the shell's code for it.
     process.exitCode = 128 + (constants.signals[signal] ?? 0);
     process.kill(process.pid, signal);
   });

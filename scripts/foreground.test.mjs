@@ -5,17 +5,17 @@ import { test } from "node:test";
 
 const foreground = new URL("./foreground.mjs", import.meta.url).href;
 
-/** Runs `code` in a Node that stands spawnWrapped runInForeground, itself in a Node of its own. */
+/** Starts a wrapper process that runs `code` in a child process through runInForeground. */
 function spawnWrapped(code) {
   const wrapper = `import(${JSON.stringify(foreground)}).then((f) => f.runInForeground(process.execPath, ["-e", ${JSON.stringify(code)}]))`;
   return spawn(process.execPath, ["-e", wrapper], { stdio: ["pipe", "pipe", "inherit"] });
 }
 
-test("the exit code is the program's", async () => {
+test("the wrapper exits with the child's exit code", async () => {
   assert.deepEqual(await once(spawnWrapped("process.exit(7)"), "exit"), [7, null]);
 });
 
-test("the program has our input and output", async () => {
+test("the child inherits the wrapper's stdin and stdout", async () => {
   const wrapper = spawnWrapped("process.stdin.pipe(process.stdout)");
   wrapper.stdin.end("through");
   const [text] = await once(wrapper.stdout, "data");
@@ -24,7 +24,7 @@ test("the program has our input and output", async () => {
 });
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
-  test(`${signal} reaches the program, which may end in its own way`, async () => {
+  test(`${signal} is forwarded to the child, which chooses the exit code`, async () => {
     const wrapper = spawnWrapped(
       `process.on("${signal}", () => process.exit(9)); setInterval(() => {}, 1000); process.stdout.write("up")`,
     );
@@ -34,7 +34,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
   });
 }
 
-test("a program killed by a signal takes us with it by the same signal", async () => {
+test("if a signal kills the child, the same signal kills the wrapper", async () => {
   const wrapper = spawnWrapped(`process.kill(process.pid, "SIGKILL")`);
   assert.deepEqual(await once(wrapper, "exit"), [null, "SIGKILL"]);
 });

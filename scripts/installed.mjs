@@ -1,13 +1,13 @@
-// Tells whether a folder's node_modules is what its package-lock.json says. Plain JavaScript that Node 18 can run.
+// Checks that a folder's node_modules matches its package-lock.json. This file must run on Node 18.
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 /**
- * Compares the lock file with the record npm leaves behind after a complete install, package by package. Packages for
- * other platforms (optional ones) may be absent.
+ * Compares the lock file with the record that npm writes after a complete installation. Optional packages, such as
+ * those for other platforms, may be absent.
  *
- * @param {string} folder where package-lock.json is
- * @returns {string | undefined} the first difference in words, or undefined when the installation is right
+ * @param {string} folder the folder that contains package-lock.json
+ * @returns {string | undefined} a description of the first difference, or undefined if there is none
  */
 export function installationProblem(folder) {
   const locked = packagesIn(join(folder, "package-lock.json"));
@@ -32,7 +32,7 @@ export function installationProblem(folder) {
 
 /**
  * @param {string} root the project's folder
- * @returns {string} where `npm ci` puts the project's own Node
+ * @returns {string} the path of the pinned Node binary that `npm ci` installs
  */
 export function projectNode(root) {
   return join(root, "node_modules", "node", "bin", process.platform === "win32" ? "node.exe" : "node");

@@ -12,7 +12,7 @@ after(() => {
 
 const pkg = { version: "1.2.3", integrity: "sha512-abc" };
 
-/** A project folder with the given lock file and, unless undefined, npm's record of what is installed. */
+/** Creates a project folder with a lock file and, if `record` is given, npm's record of the installed packages. */
 function folderWith(lock, record, installed = Object.keys(record ?? {})) {
   const folder = mkdtempSync(join(tmpdir(), "quorate-installed-"));
   temporaryFolders.push(folder);
@@ -25,7 +25,7 @@ function folderWith(lock, record, installed = Object.keys(record ?? {})) {
   return folder;
 }
 
-test("a complete installation has no fault", () => {
+test("a complete installation reports no problem", () => {
   const folder = folderWith({ "": { name: "x" }, "node_modules/a": pkg }, { "node_modules/a": pkg });
   assert.equal(installationProblem(folder), undefined);
 });
@@ -35,7 +35,7 @@ test("an optional package for another platform may be absent", () => {
   assert.equal(installationProblem(folderWith(lock, { "node_modules/a": pkg })), undefined);
 });
 
-test("each way of being out of date is a fault", () => {
+test("a missing, outdated, changed or removed package is reported", () => {
   const lock = { "node_modules/a": pkg };
   const problems = [
     installationProblem(folderWith(lock, undefined)),
@@ -53,7 +53,7 @@ test("each way of being out of date is a fault", () => {
   ]);
 });
 
-test("a damaged record means to install again, a damaged lock file is an error", () => {
+test("a corrupt installation record is reported as a problem; a corrupt lock file throws", () => {
   const folder = folderWith({ "node_modules/a": pkg }, { "node_modules/a": pkg });
   writeFileSync(join(folder, "node_modules", ".package-lock.json"), "{");
   assert.match(installationProblem(folder), /is unreadable/);

@@ -1,9 +1,9 @@
-// Everything starts here, on whatever Node is at hand (18 or newer): installs what the lock file says if that is not
-// there yet, then goes on with the project's projectBin Node.
+// The entry point of the npm scripts. It runs on Node 18 or newer, installs the locked dependencies if necessary, and
+// then runs the script on the project's pinned Node.
 //
 //   node scripts/setup.mjs [--with-tools] [script [arguments]]
 //
-// --with-tools also installs tools/, which only the build and the checks of the source tree need.
+// --with-tools also installs tools/, which only the build and the static checks need.
 import { spawnSync } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, resolve, sep } from "node:path";
@@ -24,8 +24,8 @@ const [script, ...rest] = args;
 if (script !== undefined) {
   const node = projectNode(root);
   const target = resolve(root, script);
-  // At a terminal, Ctrl-C reaches us twice: from the terminal, and from npm, which passes on its projectBin copy. A process of its
-  // projectBin gets only the terminal's. Without a terminal there is one copy, and no need for another process.
+  // On a terminal, this process gets Ctrl-C twice: from the terminal and from npm. A child process gets it only once.
+  // Without a terminal, the script can run in this process.
   if (realpathSync(process.execPath) === realpathSync(node) && !process.stdin.isTTY) {
     process.argv.splice(1, process.argv.length - 1, target, ...rest);
     await import(pathToFileURL(target).href);
@@ -34,12 +34,12 @@ if (script !== undefined) {
   }
 }
 
-/** Runs `npm ci` in `folder` unless the right packages are there. Ends the process when that fails. */
+/** Runs `npm ci` in `folder` unless its installation is up to date. Exits the process on failure. */
 function install(folder, what) {
   const problem = problemIn(folder);
   if (problem === undefined) return;
   process.stderr.write(`quorate: installing the pinned ${what} in ${folder} (${problem})\n`);
-  // An npm that runs this script passes its projectBin flags on through the environment: `npm pack --dry-run`, `--omit`, `-g`.
+  // Override the flags that a parent npm passes through the environment: `npm pack --dry-run`, `--omit`, `-g`.
   const overrides = ["--include=dev", "--include=optional", "--dry-run=false", "--global=false"];
   // npm skips the tools' native binaries if it runs on a Node that is too old for them.
   const PATH = folder === root ? pathWithoutProject() : dirname(projectNode(root)) + delimiter + process.env.PATH;
@@ -47,7 +47,7 @@ function install(folder, what) {
     cwd: folder,
     env: { ...process.env, PATH },
     shell: process.platform === "win32",
-    // What npm says is no part of the script's output.
+    // Keep npm's output out of the script's stdout.
     stdio: ["ignore", 2, 2],
   });
   if (npm.error !== undefined) fail(`cannot run npm: ${npm.error.message}`);
@@ -63,7 +63,7 @@ function problemIn(folder) {
   return "the project's own Node is missing: were install scripts switched off?";
 }
 
-/** npm must not run on the very Node that it is about to replace. */
+/** Returns PATH without the project's binaries, so that npm does not run on the Node that it is about to replace. */
 function pathWithoutProject() {
   const projectBin = join("node_modules", ".bin");
   return (process.env.PATH ?? "")

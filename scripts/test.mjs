@@ -10,9 +10,9 @@ import { findStages, select, withPackage } from "./tests/stages.mjs";
 import { SUITES, selectSuite } from "./tests/suites.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-// Set when a test starts us; run() would then believe it is a nested call and silently run nothing.
+// This is set when a test starts the runner. run() would take it for a nested call and silently run nothing.
 delete process.env.NODE_TEST_CONTEXT;
-// Some thousand processes are started, each of which would compile the same sources.
+// The tests start thousands of processes, which would each compile the same sources.
 process.env.NODE_COMPILE_CACHE ??= join(root, "node_modules", ".cache", "compile");
 
 const { engineNames } = await import("../src/server/consensus/engine-names.ts");
@@ -31,13 +31,13 @@ for (const [signal, code] of [
 const started = performance.now();
 const totals = { tests: 0, suites: 0, passed: 0, failed: 0, cancelled: 0, skipped: 0, todo: 0 };
 const skipped = new Set();
-/** By file, with what went wrong in a line each. */
+/** Maps each failed file to its failure reasons, one line each. */
 const failed = new Map();
 const reporter = new PassThrough({ objectMode: true });
 const printed = print(reporter.compose(spec));
 await runInParallel(stages, { cores: availableParallelism(), cwd: root, signal: abort.signal }, reportFile);
 reportTotals();
-// The reporter repeats the failed tests now.
+// The summary event makes the reporter list the failed tests again.
 reporter.end({ type: "test:summary", data: {} });
 await printed;
 reportOutcome();
@@ -87,7 +87,7 @@ async function exitWith(lines) {
   process.exit(0);
 }
 
-/** A file's events, all at once, since files run side by side. */
+/** Reports all events of a file together, so that the output of parallel files does not interleave. */
 function reportFile({ stage, file }, events, seconds) {
   const path = relative(root, file);
   reporter.write({ type: "test:stdout", data: { message: `\n== ${stage.name}: ${path}, ${seconds.toFixed(1)} s\n` } });
@@ -99,7 +99,7 @@ function reportFile({ stage, file }, events, seconds) {
     if (type === "test:pass" && data.skip !== undefined) {
       skipped.add(`${data.name} (${path})${data.skip === true ? "" : `: ${data.skip}`}`);
     }
-    // Each file's own sums are left out, ours say it all.
+    // Omit each file's totals: the totals of the whole run are printed at the end.
     if (type === "test:diagnostic" && data.nesting === 0 && data.file === undefined) continue;
     if (type !== "test:summary") {
       reporter.write(event);
@@ -114,7 +114,7 @@ function reportFile({ stage, file }, events, seconds) {
   reporter.write({ type: "test:stdout", data: { message } });
 }
 
-/** The first line of an error and of each of its causes: where only the end of a log is kept, that is all there is. */
+/** Returns the first line of the error and of each cause, for a summary that survives when a CI log is truncated. */
 function reasonOf({ name, details }) {
   const lines = [];
   for (let error = details.error; error instanceof Error; error = error.cause) {
@@ -129,7 +129,7 @@ function addToTotals(counts) {
   totals.failed += counts.tests - counts.passed - counts.cancelled - counts.skipped - counts.todo;
 }
 
-/** In the words of Node's own runner, which tools that read a run's output know. */
+/** Prints the totals in the format of Node's test runner, which tools can parse. */
 function reportTotals() {
   const lines = [
     `tests ${totals.tests}`,

@@ -6,10 +6,10 @@ import { delimiter, dirname, join } from "node:path";
 import { freeUrl } from "../../test/support/ports.ts";
 import { root } from "./project.mjs";
 
-/** Only guards against a hang. */
+/** This timeout only guards against a hang. */
 export const TIMEOUT_MS = 600_000;
 
-/** Without the settings of the `npm run` that started this process. */
+/** The environment, without the variables of the `npm run` that started this process. */
 const inherited = Object.entries(process.env).filter(
   ([name]) => !/^npm_(config_(local_prefix|allow_scripts)|package)/.test(name),
 );

@@ -110,7 +110,7 @@ function chunked(format, dir) {
   };
 }
 
-/** The entries and all that they import statically. */
+/** Returns the IDs of the entries and of all modules that they import statically. */
 function imported(entries, graph) {
   const ids = new Set(entries.map(sourceOf));
   for (const id of ids) if (!existsSync(id)) throw new Error(`${id} does not exist: update USE_CASES in bundle.mjs`);

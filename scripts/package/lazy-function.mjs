@@ -1,6 +1,6 @@
 // Bundled into the package by `lazyBuiltins` in lazy-loading.mjs.
 
-/** Stands in for the class or function that `load` returns, including its properties. */
+/** Returns a proxy for the class or function that `load` returns, including its properties. */
 export function lazyFunction(load) {
   function placeholder() {}
   const proxy = new Proxy(placeholder, {

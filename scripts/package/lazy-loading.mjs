@@ -38,7 +38,7 @@ export function lazyBuiltins() {
   }));
 }
 
-/** Returns the source of a module that stands in for one of Node's. */
+/** Returns the source of a module that replaces one of Node's. */
 function builtinModule(kind, name) {
   const load = `globalThis.process.getBuiltinModule("node:${name}")`;
   if (kind === "require") return `module.exports = ${load};`;
@@ -59,7 +59,7 @@ function builtinModule(kind, name) {
   return `${lines.join("\n")}\nexport default /* @__PURE__ */ (() => ${whole})();`;
 }
 
-/** An arrow function cannot stand in for a class, or for a function with symbols such as `promisify.custom`. */
+/** An arrow function cannot replace a class, or for a function with symbols such as `promisify.custom`. */
 function isPlainFunction(name, value) {
   return /^[a-z]/.test(name) && Object.getOwnPropertySymbols(value).length === 0;
 }

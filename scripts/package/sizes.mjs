@@ -6,13 +6,13 @@ import { gzipSync } from "node:zlib";
 import { requireTool, root } from "./project.mjs";
 
 const PAGE = "docs/reference/package.md";
-/** By so much a number in it may be wrong. */
+/** The allowed relative error of a documented number. */
 const TOLERANCE = 0.1;
 const { build } = requireTool("esbuild");
 
 /**
- * @param {string} project a project into which the package was installed, and nothing else
- * @returns {Promise<Record<string, number>>} kilobytes (1000 bytes) of bundles, and numbers of packages
+ * @param {string} project a directory in which only the package is installed
+ * @returns {Promise<Record<string, number>>} bundle sizes in kilobytes (1000 bytes), and dependency counts
  */
 export async function measureSizes(project) {
   const connect = await bundleSize(project, 'export { connect } from "quorate";', "node");
@@ -25,12 +25,12 @@ export async function measureSizes(project) {
     "core minified": core.minified,
     "core gzipped": core.gzipped,
     "direct dependencies": Object.keys(dependencies).length,
-    // Without the project itself and the package.
+    // Excludes the project and the package itself.
     "total dependencies": Object.keys(packages).filter((path) => path !== "").length - 1,
   };
 }
 
-/** @param {Record<string, number>} sizes of `measureSizes` */
+/** @param {Record<string, number>} sizes the result of `measureSizes` */
 export function compareWithDocs(sizes) {
   const page = readFileSync(join(root, PAGE), "utf8");
   const row = (what) => {

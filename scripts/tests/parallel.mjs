@@ -1,5 +1,5 @@
-// Runs test files side by side. Most tests of clusters wait (for a lease, an election, a process that comes back), so
-// there are more slots than cores; tests that compute have slots of their own, and give way to those that wait.
+// Runs test files in parallel. Most cluster tests wait for a lease, an election or a restart, so there are more slots
+// than cores. CPU-bound tests use at most one slot per core, and run at a lower priority.
 import { join } from "node:path";
 import { run } from "node:test";
 import { pathToFileURL } from "node:url";
@@ -16,8 +16,8 @@ const USE_PACKAGE = "test/behaviour/use-package.ts";
  */
 
 /**
- * Runs all files of all stages; `onFileEnd(job, events, seconds)` is called with what each had to say as it ends.
- * @param {{ cores: number, cwd: string, signal: AbortSignal }} machine
+ * Runs every file of every stage. Calls `onFileEnd(job, events, seconds)` as each file finishes.
+ * @param {{ cores: number, cwd: string, signal: AbortSignal }} options
  */
 export async function runInParallel(stages, { cores, cwd, signal }, onFileEnd) {
   const jobs = stages.flatMap((stage) => stage.files.map((file) => ({ stage, file })));
@@ -50,7 +50,7 @@ export async function runInParallel(stages, { cores, cwd, signal }, onFileEnd) {
   await Promise.all(Array.from({ length: slots }, (_, slot) => runSlot(slot)));
 }
 
-/** What a slot takes, in this order: all cores but candidate begin with what computes; the slots beyond them only wait. */
+/** Returns the queues that a slot takes jobs from, in order of preference. All cores but one prefer CPU-bound jobs. */
 function kindsOf(slot, cores) {
   if (slot >= cores) return ["ioBound"];
   return slot < cores - 1 ? ["cpuBound", "ioBound"] : ["ioBound", "cpuBound"];

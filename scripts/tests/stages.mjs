@@ -1,12 +1,12 @@
-// What there is to test: stages of test files, and what their clusters are made of.
+// Groups the test files into stages, each with the engine and the target that its tests use.
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { join, relative, resolve, sep } from "node:path";
 
 const MINUTE_MS = 60_000;
 const CPU_BOUND_STAGES = ["simulation", "mutation"];
-/** What is asked of every engine's clusters; the stages' plain names are the default engine's. */
+/** These stages run once per consensus engine. The name without a suffix uses the default engine. */
 const ENGINE_STAGES = ["conformance", "interop", "behaviour", "chaos"];
-/** What is stageEnv apart by engine needs fewer rounds of the same faults; QUORATE_TEST_ENGINE by hand has all of them. */
+/** The other engines run fewer chaos rounds, unless the user sets QUORATE_TEST_ENGINE. */
 const ROUNDS_OF_OTHER_ENGINES = "6";
 /** The behaviour suite also runs on an embedded member, on etcd 3.4 and on etcd 3.7. */
 const OTHER_TARGETS = ["embedded", "etcd", "etcd-current"];
@@ -15,16 +15,16 @@ const OTHER_TARGETS = ["embedded", "etcd", "etcd-current"];
  * @typedef {object} Stage
  * @property {string} name
  * @property {string[]} files
- * @property {boolean} cpuBound  its tests keep a core cpuBound; those of the others mostly wait for clusters
- * @property {number} timeout  of a file, in milliseconds
- * @property {Record<string, string>} env  what its tests are stageEnv beside our own environment
+ * @property {boolean} cpuBound false if the tests mostly wait for clusters
+ * @property {number} timeout per file, in milliseconds
+ * @property {Record<string, string>} env additional environment variables for the tests
  */
 
 /**
- * @param {string} root  of the checkout
- * @param {readonly string[]} engines  by name, the default first
- * @param {NodeJS.ProcessEnv} env  an engine or target that was set by hand is the only one
- * @returns {Stage[]} the longest waits first, so that short ones fill the gaps at the end
+ * @param {string} root the checkout's directory
+ * @param {readonly string[]} engines engine names, the default first
+ * @param {NodeJS.ProcessEnv} env if it sets an engine or a target, stages for the others are omitted
+ * @returns {Stage[]} the slowest first, so that short stages fill the idle slots at the end
  */
 export function findStages(root, engines, env) {
   const filesOf = (directory) =>
@@ -96,9 +96,9 @@ function userOverrides({ QUORATE_CHAOS_ROUNDS: rounds }) {
 }
 
 /**
- * Narrows the stages to those that the selectors name, by stage or by path.
+ * Narrows the stages to the files that the selectors match. A selector is a stage name or a path.
  * @returns {Stage[]}
- * @throws on a selector that matched nothing
+ * @throws if a selector matches nothing
  */
 export function select(stages, selectors, root) {
   const selected = new Map(stages.map((stage) => [stage, new Set()]));
