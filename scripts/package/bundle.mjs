@@ -38,17 +38,10 @@ const NODE_CHECK = `if (globalThis.process?.versions?.node && !(Promise.withReso
  * @returns {Promise<string[]>} paths of all modules that were bundled
  */
 export async function bundle(dist) {
-  // The worker's script is a string without a file to look lines up in, so it is minified, except for its names.
-  const minify = {
-    compress: false,
-    mangle: { keepNames: { function: true, class: true } },
-    codegen: { asciiOnly: true },
-  };
   const worker = await compile(["server/member/thread/worker"], [], {
     format: "cjs",
     codeSplitting: false,
     comments: false,
-    minify,
   });
   const app = await buildApp();
   const plugins = () => [inlineWorker(worker[0].code), inlineDashboard(app.assets)];
