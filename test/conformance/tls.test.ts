@@ -10,7 +10,7 @@ import tls from "node:tls";
 import { type Endpoint, readEndpoint } from "../../src/client/connection/grpc/endpoint.ts";
 import { grpcDialler } from "../../src/client/connection/grpc/grpc-dialler.ts";
 import { type ConnectOptions, connect } from "../../src/index.ts";
-import { inquire } from "../../src/server/peers/cluster-query.ts";
+import { queryCluster } from "../../src/server/peers/cluster-query.ts";
 import { nodeEnvironment } from "../../src/shared/node/environment.ts";
 import { connectionOver, nodeNetwork } from "../../src/shared/node/network.ts";
 import { quorate } from "../e2e/command.ts";
@@ -95,7 +95,7 @@ for (const name of ["etcd", "quorate"]) {
       ...nodeNetwork,
       connect: async () => connectionOver(tls.connect({ ...address, ca, ...options })),
     };
-    return inquire(nodeEnvironment({ network }), address, PATIENCE_MS).then(
+    return queryCluster(nodeEnvironment({ network }), address, PATIENCE_MS).then(
       () => true,
       () => false,
     );

@@ -1,5 +1,5 @@
 /** All animals of the zoo. */
-import type { Defect } from "./mutant.ts";
+import type { Mutant } from "./mutant.ts";
 import { coordinator } from "./mutants/coordinator.ts";
 import { elections } from "./mutants/elections.ts";
 import { fastPaths } from "./mutants/fast-paths.ts";
@@ -21,7 +21,7 @@ import { watches } from "./mutants/watches.ts";
 import { work } from "./mutants/work.ts";
 import { zab } from "./mutants/zab.ts";
 
-export const defects: readonly Defect[] = [
+export const mutants: readonly Mutant[] = [
   ...elections,
   ...replication,
   ...reads,

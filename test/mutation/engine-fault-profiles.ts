@@ -4,9 +4,9 @@
  */
 
 import type { SwarmPlan } from "../../src/server/consensus/testing/swarm-plan.ts";
-import type { OrdealName } from "../../src/server/consensus/testing/targeted.ts";
+import type { TargetedScenarioName } from "../../src/server/consensus/testing/targeted.ts";
 
-export type EngineHabitatName =
+export type EngineProfileName =
   | "lost writes"
   | "stalled disks"
   | "leases at their ends"
@@ -14,7 +14,7 @@ export type EngineHabitatName =
   | "tails of old leaders"
   | "members that change";
 
-const habitats: Readonly<Record<EngineHabitatName, (plan: SwarmPlan) => SwarmPlan>> = {
+const profiles: Readonly<Record<EngineProfileName, (plan: SwarmPlan) => SwarmPlan>> = {
   /** Disks lose what they had acknowledged. Six of seven plans have none of that: small clusters could not bear it. */
   "lost writes": (plan) => ({ ...plan, members: 3 + (plan.members % 3), damage: true, phase2: null }),
 
@@ -31,25 +31,25 @@ const habitats: Readonly<Record<EngineHabitatName, (plan: SwarmPlan) => SwarmPla
     transfers: false,
     damage: false,
     steps: 100,
-    ordeals: [],
+    targetedScenarios: [],
     phase2: null,
   }),
 
   "leases at their ends": (plan) => ({
-    ...undergoing(plan, ["forgottenPromises", "lateAnswers", "lateHandOver"]),
+    ...withScenarios(plan, ["forgottenPromises", "lateAnswers", "lateHandOver"]),
     leaseReads: true,
   }),
-  "reads of old leaders": (plan) => ({ ...undergoing(plan, ["lateAnswers", "unawareLeader"]), leaseReads: false }),
-  "tails of old leaders": (plan) => undergoing(plan, ["figureEight", "tornReturn"]),
+  "reads of old leaders": (plan) => ({ ...withScenarios(plan, ["lateAnswers", "unawareLeader"]), leaseReads: false }),
+  "tails of old leaders": (plan) => withScenarios(plan, ["figureEight", "tornReturn"]),
   "members that change": (plan) => ({
-    ...undergoing(plan, ["hastyChanges", "changeOfGuard"]),
+    ...withScenarios(plan, ["hastyChanges", "changeOfGuard"]),
     joiners: 2,
     reconfigurations: true,
   }),
 };
 
 /** Groups that go from one of these ordeals to the next; most plans have few of a kind, or none. */
-function undergoing(plan: SwarmPlan, ordeals: readonly OrdealName[]): SwarmPlan {
+function withScenarios(plan: SwarmPlan, scenarios: readonly TargetedScenarioName[]): SwarmPlan {
   return {
     ...plan,
     members: 3 + (plan.members % 3),
@@ -57,17 +57,17 @@ function undergoing(plan: SwarmPlan, ordeals: readonly OrdealName[]): SwarmPlan 
     reconfigurations: false,
     damage: false,
     steps: 80,
-    ordeals,
-    ordealRate: 0.15,
+    targetedScenarios: scenarios,
+    targetedRate: 0.15,
     phase2: null,
   };
 }
 
-export function isOfEngines(habitat: string): habitat is EngineHabitatName {
-  return Object.hasOwn(habitats, habitat);
+export function isEngineProfile(profile: string): profile is EngineProfileName {
+  return Object.hasOwn(profiles, profile);
 }
 
 /** @param habitat others than those of engines change nothing */
-export function livedIn(habitat: string, plan: SwarmPlan): SwarmPlan {
-  return isOfEngines(habitat) ? habitats[habitat](plan) : plan;
+export function applyEngineProfile(profile: string, plan: SwarmPlan): SwarmPlan {
+  return isEngineProfile(profile) ? profiles[profile](plan) : plan;
 }

@@ -1,13 +1,13 @@
 /** Fault profiles in which one optimization is always active, with the faults that expose its mistakes. */
 import { withHandoffs, withWork } from "../../src/simulator/cluster/plan/draw-work.ts";
-import { type Habitat, QUIET } from "./fault-profile.ts";
+import { type FaultProfile, QUIET } from "./fault-profile.ts";
 
-export type FastPathHabitatName = "reused segments" | "direct writes" | "trimmed logs" | "paced watches" | "handoffs";
+export type FastPathProfileName = "reused segments" | "direct writes" | "trimmed logs" | "paced watches" | "handoffs";
 
 const KIB = 1024;
 const NEVER = 100_000;
 
-export const fastPathHabitats: Readonly<Record<FastPathHabitatName, Habitat>> = {
+export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile>> = {
   /** Nearly every entry starts a segment and syncs are slow, so a crash often interrupts a reuse. */
   "reused segments": {
     faults: ["crash", "kill", "crashLoop"],

@@ -3,7 +3,7 @@ import type { SeededRandom } from "../../src/server/consensus/random.ts";
 import type { FaultKind } from "../../src/simulator/cluster/faults/fault.ts";
 import type { Plan } from "../../src/simulator/cluster/plan/plan.ts";
 
-export interface Habitat {
+export interface FaultProfile {
   /** Only these kinds of faults; absent: as drawn. */
   readonly faults?: readonly FaultKind[];
   /** Size of the cluster, between these; absent: as drawn. */

@@ -10,20 +10,20 @@ import { drawCutAtDecision, withTransactions } from "../../src/simulator/cluster
 import { withWork } from "../../src/simulator/cluster/plan/draw-work.ts";
 import type { ClusterPlan, Plan } from "../../src/simulator/cluster/plan/plan.ts";
 import {
-  CLUSTER,
-  type ProgramFault,
-  type ProgramFaultKind,
+  ALL_MEMBERS_MASK,
+  type ClientFault,
+  type ClientFaultKind,
   type RecipeName,
   type RecipePlan,
 } from "../../src/simulator/cluster/plan/recipe-plan.ts";
 import type { TransactionName } from "../../src/simulator/cluster/plan/transaction-plan.ts";
 import type { WorkName } from "../../src/simulator/cluster/plan/work-plan.ts";
 import type { OperationMix, WorkloadPlan } from "../../src/simulator/cluster/plan/workload-plan.ts";
-import { type FastPathHabitatName, fastPathHabitats } from "./fast-path-fault-profiles.ts";
-import { type Habitat, QUIET } from "./fault-profile.ts";
+import { type FastPathProfileName, fastPathProfiles } from "./fast-path-fault-profiles.ts";
+import { type FaultProfile, QUIET } from "./fault-profile.ts";
 
-export type HabitatName =
-  | FastPathHabitatName
+export type ProfileName =
+  | FastPathProfileName
   | "any life"
   | "calls"
   | "power failures"
@@ -61,23 +61,23 @@ export type HabitatName =
   | "three-phase"
   | "sagas";
 
-const mixOf = (plan: Plan, mix: Partial<OperationMix>): Plan => ({
+const withMix = (plan: Plan, mix: Partial<OperationMix>): Plan => ({
   ...plan,
   workload: { ...plan.workload, mix: { ...plan.workload.mix, ...mix } },
 });
 
-const falls = ["crash", "kill", "stop", "pause", "isolate", "transfer", "partition"] as const;
+const leaderFaults = ["crash", "kill", "stop", "pause", "isolate", "transfer", "partition"] as const;
 
-const habitats: Readonly<Record<HabitatName, Habitat>> = {
+const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "any life": {},
-  ...fastPathHabitats,
+  ...fastPathProfiles,
 
   /** What clients ask for matters, and little else happens. */
   calls: {
     faults: ["kill", "crash"],
     forMs: [1_500, 3_000],
     shape: (plan, random) =>
-      mixOf(
+      withMix(
         {
           ...plan,
           faults: random.chance(0.5) ? [] : plan.faults,
@@ -89,13 +89,13 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
 
   "power failures": {
     faults: ["crash", "crashAll", "crashLoop", "kill", "failingSync", "slowDisk", "isolate"],
-    shape: (plan, random) => smallFiles(plan, random),
+    shape: (plan, random) => withSmallFiles(plan, random),
   },
 
   "rotten disks": {
     faults: ["bitRot", "misdirectedWrite", "lostFile", "crash", "kill", "isolate"],
     members: [3, 5],
-    shape: (plan, random) => smallFiles(plan, random),
+    shape: (plan, random) => withSmallFiles(plan, random),
   },
 
   /** Disks that rot again and again under logs of few and large batches, while little else happens. */
@@ -103,7 +103,7 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
     faults: ["bitRot"],
     members: [3, 3],
     forMs: [1_500, 3_000],
-    shape: (plan, random) => inShortFiles(smallFiles(plan, random), { thinkMs: 100, valueBytes: 600 }),
+    shape: (plan, random) => withShortSegments(withSmallFiles(plan, random), { thinkMs: 100, valueBytes: 600 }),
   },
 
   /** Nearly each entry begins a file, so that a snapshot, which takes as long as some writes, lets files go all the time. */
@@ -113,7 +113,7 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
     forMs: [1_500, 3_000],
     shape: (plan, random) => {
       const cluster = { ...plan.cluster, snapshotCount: 5 + random.below(10), snapshotCatchupEntries: 0, syncMs: 10 };
-      return inShortFiles({ ...plan, cluster }, { thinkMs: 30, valueBytes: 3_000 });
+      return withShortSegments({ ...plan, cluster }, { thinkMs: 30, valueBytes: 3_000 });
     },
   },
 
@@ -122,20 +122,20 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
     faults: ["failingSync", "crash"],
     members: [2, 3],
     forMs: [1_500, 3_000],
-    shape: (plan, random) => inShortFiles(smallFiles(plan, random), { thinkMs: 30, valueBytes: 600 }),
+    shape: (plan, random) => withShortSegments(withSmallFiles(plan, random), { thinkMs: 30, valueBytes: 600 }),
   },
 
   "full disks": {
     faults: ["fullDisk", "crash", "kill"],
     members: [2, 4],
     shape: (plan, random) => {
-      const { cluster, workload } = smallFiles(plan, random);
+      const { cluster, workload } = withSmallFiles(plan, random);
       return { ...plan, cluster, workload: { ...workload, valueBytes: 600 } };
     },
   },
 
   "leaders that fall": {
-    faults: [...falls, "mangle"],
+    faults: [...leaderFaults, "mangle"],
     members: [3, 5],
     shape: (plan) => ({ ...plan, workload: { ...plan.workload, thinkMs: 30, readers: 1 } }),
   },
@@ -234,7 +234,7 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
   },
 
   leases: {
-    faults: [...falls, "migrate", "slowDisk", "clockRate"],
+    faults: [...leaderFaults, "migrate", "slowDisk", "clockRate"],
     members: [2, 4],
     forMs: [5_000, 12_000],
     shape: (plan, random) => ({
@@ -283,7 +283,7 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
     faults: ["kill", "isolate", "pause", "clientCut", "slowDisk"],
     forMs: [2_000, 6_000],
     shape: (plan, random) =>
-      mixOf(
+      withMix(
         {
           ...plan,
           cluster: { ...plan.cluster, snapshotCount: 5 + random.below(20), snapshotCatchupEntries: random.below(5) },
@@ -317,7 +317,7 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
     members: [1, 2],
     forMs: [3_000, 6_000],
     shape: (plan) =>
-      mixOf(
+      withMix(
         { ...plan, workload: { ...plan.workload, ...QUIET, clients: 4, thinkMs: 30, valueBytes: 8, watchers: 20 } },
         { compact: 0 },
       ),
@@ -366,12 +366,12 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
         ({ programs, ttlMs }) =>
           Array.from({ length: Math.round(plan.durationMs / ttlMs) }, () => {
             const at = random.between(0, plan.durationMs);
-            const way = { target: random.below(programs), members: ALL_MEMBERS };
+            const link = { target: random.below(programs), members: ALL_MEMBERS };
             // Some renewals are still answered in it: a session believes in those.
             const slowMs = random.between(0.3, 1.5) * ttlMs;
             return [
-              { ...way, kind: "slowWay", at, forMs: slowMs, amount: random.between(0.13, 0.36) * ttlMs } as const,
-              { ...way, kind: "cutOff", at: at + slowMs, forMs: random.between(1, 2.5) * ttlMs, amount: 0 } as const,
+              { ...link, kind: "slowWay", at, forMs: slowMs, amount: random.between(0.13, 0.36) * ttlMs } as const,
+              { ...link, kind: "cutOff", at: at + slowMs, forMs: random.between(1, 2.5) * ttlMs, amount: 0 } as const,
             ];
           }).flat(),
       ),
@@ -399,34 +399,34 @@ const habitats: Readonly<Record<HabitatName, Habitat>> = {
       ),
   },
 
-  queues: working("queue"),
-  lines: working("lines"),
-  tasks: working("tasks"),
-  schedules: working("schedules"),
-  transfers: changing("transfers"),
-  sagas: changing("sagas"),
-  "busy transfers": busy("transfers"),
-  "busy sagas": busy("sagas"),
+  queues: workProfile("queue"),
+  lines: workProfile("lines"),
+  tasks: workProfile("tasks"),
+  schedules: workProfile("schedules"),
+  transfers: transactionProfile("transfers"),
+  sagas: transactionProfile("sagas"),
+  "busy transfers": busyTransactionProfile("transfers"),
+  "busy sagas": busyTransactionProfile("sagas"),
   "three-phase": { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, threePhase: true }) },
 
   /** Programs that are cut off in the midst of transfers, for longer than their sessions live, and go on. */
   "lost sessions": {
-    ...changing("transfers"),
+    ...transactionProfile("transfers"),
     forMs: [5_000, 8_000],
     shape: (plan, random) => {
-      const { recipes, ...rest } = changing("transfers").shape(plan, random);
+      const { recipes, ...rest } = transactionProfile("transfers").shape(plan, random);
       if (recipes === null) return { ...rest, recipes };
       const shortLived = { ...recipes, ttlMs: Math.min(recipes.ttlMs, 2_000) };
       const cuts = Array.from({ length: 4 }, () => drawCutAtDecision(random, shortLived, plan.durationMs));
-      const far = recipes.faults.filter(({ kind }) => kind === "slowWay");
-      const faults = [...far, ...cuts].toSorted((one, other) => one.at - other.at);
+      const slowLinks = recipes.faults.filter(({ kind }) => kind === "slowWay");
+      const faults = [...slowLinks, ...cuts].toSorted((a, b) => a.at - b.at);
       return { ...rest, recipes: { ...shortLived, faults } };
     },
   },
 };
 
 /** Leaders that are paused while another is elected, and reconnect late; and lease holders that soon stop renewing. */
-function movedLeaders(members: number): Habitat {
+function movedLeaders(members: number): FaultProfile {
   return {
     faults: [],
     members: [members, members],
@@ -443,7 +443,7 @@ function movedLeaders(members: number): Habitat {
       }));
       return {
         ...plan,
-        faults: faults.toSorted((one, other) => one.at - other.at),
+        faults: faults.toSorted((a, b) => a.at - b.at),
         workload: {
           ...plan.workload,
           ...QUIET,
@@ -460,7 +460,7 @@ function movedLeaders(members: number): Habitat {
 }
 
 /** Programs that do this for each other. Members fall seldom. */
-function working(name: WorkName): Habitat {
+function workProfile(name: WorkName): FaultProfile {
   return {
     faults: ["kill", "isolate", "transfer", "clientCut"],
     members: [1, 2],
@@ -479,7 +479,7 @@ function working(name: WorkName): Habitat {
 }
 
 /** Programs that change several places together, far from the cluster, and die again and again; places fail, too. */
-function changing(name: TransactionName): Habitat & Required<Pick<Habitat, "shape">> {
+function transactionProfile(name: TransactionName): FaultProfile & Required<Pick<FaultProfile, "shape">> {
   return {
     faults: [],
     members: [1, 1],
@@ -488,18 +488,18 @@ function changing(name: TransactionName): Habitat & Required<Pick<Habitat, "shap
       const { recipes, ...rest } = withTransactions(plan);
       if (recipes === null || recipes.transactions === null) return { ...rest, recipes };
       const { programs, transactions } = recipes;
-      const far = Array.from({ length: programs }, (_, target) => {
+      const slowLinks = Array.from({ length: programs }, (_, target) => {
         const amount = random.between(10, 150);
-        return { kind: "slowWay", at: 1, forMs: plan.durationMs, target, members: CLUSTER, amount } as const;
+        return { kind: "slowWay", at: 1, forMs: plan.durationMs, target, members: ALL_MEMBERS_MASK, amount } as const;
       });
-      const ends = Array.from({ length: Math.round(plan.durationMs / 300) }, () => ({
-        kind: (["kill", "killVault", "resetWays"] as const)[random.below(3)] as ProgramFaultKind,
+      const failures = Array.from({ length: Math.round(plan.durationMs / 300) }, () => ({
+        kind: (["kill", "killVault", "resetWays"] as const)[random.below(3)] as ClientFaultKind,
         at: random.between(500, plan.durationMs),
         forMs: random.between(10, 500),
         target: random.below(programs),
-        members: CLUSTER,
+        members: ALL_MEMBERS_MASK,
         amount: 0,
-      })).toSorted((one, other) => one.at - other.at);
+      })).toSorted((a, b) => a.at - b.at);
       const busy = {
         vaults: 2,
         accounts: 3,
@@ -511,14 +511,14 @@ function changing(name: TransactionName): Habitat & Required<Pick<Habitat, "shap
         sweepMs: 300,
       };
       const changes = { recipes: [name], thinkMs: 30, holdMs: 50, transactions: { ...transactions, ...busy } };
-      return { ...rest, recipes: { ...recipes, ...changes, faults: [...far, ...ends] } };
+      return { ...rest, recipes: { ...recipes, ...changes, faults: [...slowLinks, ...failures] } };
     },
   };
 }
 
 /** As `changing`, without slow links or crashes, so that many more transactions overlap and finish. */
-function busy(name: TransactionName): Habitat {
-  const base = changing(name);
+function busyTransactionProfile(name: TransactionName): FaultProfile {
+  const base = transactionProfile(name);
   return {
     ...base,
     shape: (plan, random) => {
@@ -535,21 +535,21 @@ const ALL_MEMBERS = 2 ** 16 - 1;
 function withHolders(
   plan: Plan,
   names: readonly RecipeName[],
-  { timeoutMs, ...use }: Pick<RecipePlan, "thinkMs" | "holdMs" | "impatience"> & { readonly timeoutMs: number },
-  faultsOf: (recipes: RecipePlan) => readonly ProgramFault[],
+  { timeoutMs, ...settings }: Pick<RecipePlan, "thinkMs" | "holdMs" | "impatience"> & { readonly timeoutMs: number },
+  faultsOf: (recipes: RecipePlan) => readonly ClientFault[],
 ): Plan {
   const drawn = withRecipes(plan);
   const { recipes } = drawn;
   if (recipes === null) return drawn;
   const faults = faultsOf(recipes).toSorted((a, b) => a.at - b.at);
   const store = { ...recipes.store, timeoutMs };
-  return { ...drawn, recipes: { ...recipes, ...use, store, recipes: names, names: 1, faults } };
+  return { ...drawn, recipes: { ...recipes, ...settings, store, recipes: names, names: 1, faults } };
 }
 
-export const habitatNames: readonly HabitatName[] = Object.keys(habitats) as HabitatName[];
+export const profileNames: readonly ProfileName[] = Object.keys(profiles) as ProfileName[];
 
 /** Segments and snapshots of few entries: what happens at their ends happens often. */
-function smallFiles(plan: Plan, random: SeededRandom): Plan {
+function withSmallFiles(plan: Plan, random: SeededRandom): Plan {
   const { cluster, workload } = plan;
   return {
     ...plan,
@@ -569,18 +569,18 @@ function smallFiles(plan: Plan, random: SeededRandom): Plan {
 function withSnapshots(
   plan: Plan,
   random: SeededRandom,
-  use: Pick<WorkloadPlan, "clients" | "thinkMs" | "keys"> & Pick<ClusterPlan, "historyBudgetBytes">,
+  settings: Pick<WorkloadPlan, "clients" | "thinkMs" | "keys"> & Pick<ClusterPlan, "historyBudgetBytes">,
 ): Plan {
-  const { historyBudgetBytes, ...asks } = use;
+  const { historyBudgetBytes, ...workload } = settings;
   return {
     ...plan,
     cluster: { ...plan.cluster, snapshotCount: 5 + random.below(10), snapshotCatchupEntries: 0, historyBudgetBytes },
-    workload: { ...plan.workload, ...QUIET, ...asks, valueBytes: 600 },
+    workload: { ...plan.workload, ...QUIET, ...workload, valueBytes: 600 },
   };
 }
 
 /** Segments of the smallest size, and two clients that write this. */
-function inShortFiles(plan: Plan, { thinkMs, valueBytes }: Pick<WorkloadPlan, "thinkMs" | "valueBytes">): Plan {
+function withShortSegments(plan: Plan, { thinkMs, valueBytes }: Pick<WorkloadPlan, "thinkMs" | "valueBytes">): Plan {
   const { cluster, workload } = plan;
   return {
     ...plan,
@@ -590,8 +590,8 @@ function inShortFiles(plan: Plan, { thinkMs, valueBytes }: Pick<WorkloadPlan, "t
 }
 
 /** The plan of a seed in a habitat. @param engine its name in `src/server/consensus/engines.ts` */
-export function planOf(seed: number, engine: string, name: HabitatName): Plan {
-  const { faults, members: sizes, forMs, shape }: Habitat = habitats[name];
+export function planOf(seed: number, engine: string, name: ProfileName): Plan {
+  const { faults, members: sizes, forMs, shape }: FaultProfile = profiles[name];
   const random = new SeededRandom(seed ^ 0x7a6f6f);
   const members = sizes === undefined ? undefined : sizes[0] + random.below(sizes[1] - sizes[0] + 1);
   const durationMs = forMs === undefined ? undefined : random.between(...forMs);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import type { Defect } from "./mutant.ts";
+import type { Mutant } from "./mutant.ts";
 import { applyPatches } from "./patch.ts";
 
 const project = fileURLToPath(new URL("../..", import.meta.url));
@@ -20,18 +20,18 @@ const program = `
   } else parentPort.postMessage(seen);
 `;
 
-function run(defect: string): { status: number | null; stdout: string; stderr: string } {
-  const url = `data:text/javascript,${encodeURIComponent(absolute(program))}`;
+function run(mutant: string): { status: number | null; stdout: string; stderr: string } {
+  const url = `data:text/javascript,${encodeURIComponent(withAbsoluteImports(program))}`;
   const script = `import(${JSON.stringify(url)})`;
   return spawnSync(process.execPath, ["--import", "./test/mutation/loader.ts", "-e", script], {
     cwd: project,
     encoding: "utf8",
-    env: { ...process.env, QUORATE_ZOO_DEFECT: defect, NODE_TEST_CONTEXT: undefined },
+    env: { ...process.env, QUORATE_MUTANT: mutant, NODE_TEST_CONTEXT: undefined },
   });
 }
 
 /** A data: URL has no folder that paths could be relative to. */
-function absolute(text: string): string {
+function withAbsoluteImports(text: string): string {
   return text.replaceAll('"./', () => `"${new URL("../..", import.meta.url).href}`);
 }
 
@@ -64,26 +64,26 @@ describe("the zoo's loader", () => {
 });
 
 describe("a patch", () => {
-  const defect = (text: string, replacement: string): Defect => ({
+  const mutant = (text: string, replacement: string): Mutant => ({
     name: "made-up",
-    room: "server",
-    what: "",
+    module: "server",
+    description: "",
     source: "",
     engine: "any",
     patches: [{ file: "a.ts", text, replacement }],
   });
 
   it("takes a replacement as it is", () => {
-    assert.equal(applyPatches(defect("one", "$& $1"), "a.ts", "one two"), "$& $1 two");
+    assert.equal(applyPatches(mutant("one", "$& $1"), "a.ts", "one two"), "$& $1 two");
   });
 
   it("must fit exactly once, and must change something", () => {
     assert.throws(
-      () => applyPatches(defect("three", ""), "a.ts", "one two"),
+      () => applyPatches(mutant("three", ""), "a.ts", "one two"),
       /made-up does not fit a.ts.* 0 times.*three/s,
     );
-    assert.throws(() => applyPatches(defect("o", ""), "a.ts", "one two"), /made-up does not fit a.ts.* 2 times/s);
-    assert.throws(() => applyPatches(defect("one", "one"), "a.ts", "one two"), /changes nothing/);
-    assert.throws(() => applyPatches(defect("one", "1"), "b.ts", "one two"), /changes nothing in b.ts/);
+    assert.throws(() => applyPatches(mutant("o", ""), "a.ts", "one two"), /made-up does not fit a.ts.* 2 times/s);
+    assert.throws(() => applyPatches(mutant("one", "one"), "a.ts", "one two"), /changes nothing/);
+    assert.throws(() => applyPatches(mutant("one", "1"), "b.ts", "one two"), /changes nothing in b.ts/);
   });
 });

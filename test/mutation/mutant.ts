@@ -1,10 +1,10 @@
 /** What a deliberate defect is: a wrong version of a few lines of the sources, as data. */
 
-import type { EngineHabitatName } from "./engine-fault-profiles.ts";
-import type { HabitatName } from "./fault-profiles.ts";
+import type { EngineProfileName } from "./engine-fault-profiles.ts";
+import type { ProfileName } from "./fault-profiles.ts";
 
 /** The room of `src/` whose promise is broken. */
-export type Room =
+export type Module =
   | "consensus"
   | "storage"
   | "transport"
@@ -30,18 +30,18 @@ export interface Patch {
   readonly replacement: string;
 }
 
-export interface Defect {
+export interface Mutant {
   /** Unique, in kebab-case; for `--only` and the table. */
   readonly name: string;
-  readonly room: Room;
+  readonly module: Module;
   /** What the program does wrong, and whom that harms, in one sentence. */
-  readonly what: string;
+  readonly description: string;
   /** Where the idea comes from: a paper, an issue, a report. */
   readonly source: string;
   /** Which protocol must run for it to show, by its name in `src/server/consensus/engines.ts`; "any": whichever does. */
   readonly engine: string;
   /** Kind of life in which the situation that it needs is common, for whole members or for engines; absent: any life. */
-  readonly habitat?: HabitatName | EngineHabitatName;
+  readonly profile?: ProfileName | EngineProfileName;
   readonly patches: readonly Patch[];
 }
 
@@ -49,7 +49,7 @@ export interface Defect {
  * What lies in the consensus shows soonest, and for the least money, in the lives of bare engines; what lies in a commit
  * protocol, in exhaustive runs. Transactions with a habitat are those of programs.
  */
-export function levelOf({ room, habitat }: Defect): Level {
-  if (room === "transactions" && habitat === undefined) return "protocol";
-  return room === "consensus" ? "engine" : "cluster";
+export function levelOf({ module, profile }: Mutant): Level {
+  if (module === "transactions" && profile === undefined) return "protocol";
+  return module === "consensus" ? "engine" : "cluster";
 }

@@ -1,23 +1,23 @@
 /** Puts a defect into the text of a source file. */
-import type { Defect } from "./mutant.ts";
+import type { Mutant } from "./mutant.ts";
 
 /** The files of a defect, each once. */
-export function filesOf(defect: Defect): string[] {
-  return [...new Set(defect.patches.map(({ file }) => file))];
+export function filesOf(mutant: Mutant): string[] {
+  return [...new Set(mutant.patches.map(({ file }) => file))];
 }
 
 /**
  * The text of `file` with all patches of the defect that are for it, in their order.
  * @throws Error naming defect, file and text, if a text does not stand there exactly once: the file has changed since.
  */
-export function applyPatches(defect: Defect, file: string, source: string): string {
+export function applyPatches(mutant: Mutant, file: string, source: string): string {
   let patched = source;
-  for (const patch of defect.patches) {
+  for (const patch of mutant.patches) {
     if (patch.file !== file) continue;
-    const places = patched.split(patch.text).length - 1;
-    if (patch.text === "" || places !== 1) {
+    const occurrences = patched.split(patch.text).length - 1;
+    if (patch.text === "" || occurrences !== 1) {
       throw new Error(
-        `defect ${defect.name} does not fit ${file}: this text must be in it once, it is there ${places} times; ` +
+        `defect ${mutant.name} does not fit ${file}: this text must be in it once, it is there ${occurrences} times; ` +
           `bring the defect up to date with the file:\n${patch.text}`,
       );
     }
@@ -25,6 +25,6 @@ export function applyPatches(defect: Defect, file: string, source: string): stri
     patched = patched.replace(patch.text, () => patch.replacement);
   }
   if (patched === source)
-    throw new Error(`defect ${defect.name} changes nothing in ${file}: give it other replacements`);
+    throw new Error(`defect ${mutant.name} changes nothing in ${file}: give it other replacements`);
   return patched;
 }

@@ -11,11 +11,11 @@
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { engines } from "../../src/server/consensus/engines.ts";
-import { defects } from "./catalogue.ts";
-import { Controls, type Hunt, hunt } from "./detect.ts";
-import type { Defect, Level } from "./mutant.ts";
-import { describeHunt, table } from "./table.ts";
-import { describeGround, type Ground, homeOf } from "./target.ts";
+import { mutants } from "./catalogue.ts";
+import { Controls, detect, type MutantResult } from "./detect.ts";
+import type { Level, Mutant } from "./mutant.ts";
+import { describeResult, table } from "./table.ts";
+import { describeTarget, type Target, targetOf } from "./target.ts";
 
 /** What runs where any protocol will do. */
 const DEFAULT_ENGINE = "raft";
@@ -23,60 +23,61 @@ const DEFAULT_ENGINE = "raft";
 const { values } = parseArgs({
   options: {
     only: { type: "string" },
-    room: { type: "string" },
+    module: { type: "string" },
     level: { type: "string" },
     engine: { type: "string" },
     wild: { type: "boolean", default: false },
     seeds: { type: "string", default: "2000" },
     jobs: { type: "string", default: `${availableParallelism()}` },
     rate: { type: "string", default: "0" },
-    patience: { type: "string", default: "60" },
+    timeout: { type: "string", default: "60" },
     control: { type: "boolean", default: false },
   },
 });
 
 const level = readLevel(values.level);
-const seeds = numberOf("seeds", values.seeds, 1);
-const rateSeeds = numberOf("rate", values.rate, 0);
-const jobs = numberOf("jobs", values.jobs, 1);
-const patienceMs = 1_000 * numberOf("patience", values.patience, 1);
+const seeds = parseInteger("seeds", values.seeds, 1);
+const rateSeeds = parseInteger("rate", values.rate, 0);
+const jobs = parseInteger("jobs", values.jobs, 1);
+const timeoutMs = 1_000 * parseInteger("patience", values.timeout, 1);
 
-const home = (defect: Defect): Ground => homeOf(defect, values.engine ?? DEFAULT_ENGINE, { level, wild: values.wild });
+const targetFor = (mutant: Mutant): Target =>
+  targetOf(mutant, values.engine ?? DEFAULT_ENGINE, { level, wild: values.wild });
 
 /** Whole members take longest: when the last hunts are under way, no process should have a long one before it alone. */
 const order: readonly Level[] = ["cluster", "protocol", "engine"];
-const placeOf = (defect: Defect): number => order.indexOf(home(defect).level);
+const rankOf = (mutant: Mutant): number => order.indexOf(targetFor(mutant).level);
 
-process.exitCode = values.control ? await runControl(select()) : await runZoo(select());
+process.exitCode = values.control ? await runControl(select()) : await runMutants(select());
 
-async function runZoo(chosen: readonly Defect[]): Promise<number> {
+async function runMutants(chosen: readonly Mutant[]): Promise<number> {
   const started = performance.now();
-  const waiting = chosen.toSorted((one, other) => placeOf(one) - placeOf(other));
-  const hunts: Hunt[] = [];
+  const waiting = chosen.toSorted((a, b) => rankOf(a) - rankOf(b));
+  const results: MutantResult[] = [];
   const unmeasured: string[] = [];
-  const controls = new Controls(patienceMs);
+  const controls = new Controls(timeoutMs);
   await inParallel(async () => {
-    for (let defect = waiting.shift(); defect !== undefined; defect = waiting.shift()) {
+    for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
       try {
-        const over = await hunt(defect, { ground: home(defect), seeds, rateSeeds, patienceMs }, controls);
-        hunts.push(over);
-        process.stderr.write(`${hunts.length} of ${chosen.length}: ${describeHunt(over)}\n`);
+        const result = await detect(mutant, { target: targetFor(mutant), seeds, rateSeeds, timeoutMs }, controls);
+        results.push(result);
+        process.stderr.write(`${results.length} of ${chosen.length}: ${describeResult(result)}\n`);
       } catch (error) {
-        unmeasured.push(defect.name);
-        process.stderr.write(`${defect.name} could not be measured: ${String(error)}\n`);
+        unmeasured.push(mutant.name);
+        process.stderr.write(`${mutant.name} could not be measured: ${String(error)}\n`);
       }
     }
   });
   controls.stop();
   // As in the catalogue, not as they ended.
-  hunts.sort((a, b) => chosen.indexOf(a.defect) - chosen.indexOf(b.defect));
-  const escaped = hunts.filter(({ find }) => find === null).map(({ defect }) => defect.name);
+  results.sort((a, b) => chosen.indexOf(a.mutant) - chosen.indexOf(b.mutant));
+  const escaped = results.filter(({ detection }) => detection === null).map(({ mutant }) => mutant.name);
   const seconds = Math.round((performance.now() - started) / 1_000);
-  const used = hunts.reduce((sum, over) => sum + over.seconds, controls.cpuSeconds);
-  console.log(table(hunts, rateSeeds));
+  const cpuSeconds = results.reduce((sum, result) => sum + result.seconds, controls.cpuSeconds);
+  console.log(table(results, rateSeeds));
   console.log(
-    `\n${hunts.length - escaped.length} of ${chosen.length} caught within ${seeds} seeds, ` +
-      `in ${seconds} s with ${jobs} processes at a time, ${Math.round(used)} s of the processor`,
+    `\n${results.length - escaped.length} of ${chosen.length} caught within ${seeds} seeds, ` +
+      `in ${seconds} s with ${jobs} processes at a time, ${Math.round(cpuSeconds)} s of the processor`,
   );
   if (escaped.length > 0) console.log(`escaped: ${escaped.join(", ")}`);
   if (unmeasured.length > 0) console.log(`not measured: ${unmeasured.join(", ")}`);
@@ -84,65 +85,66 @@ async function runZoo(chosen: readonly Defect[]): Promise<number> {
 }
 
 /** The sound program wherever one of these defects is hunted. */
-async function runControl(chosen: readonly Defect[]): Promise<number> {
-  const grounds = new Map(chosen.map(home).map((ground) => [JSON.stringify(ground), ground]));
-  const waiting = [...grounds.values()];
-  let found = 0;
+async function runControl(chosen: readonly Mutant[]): Promise<number> {
+  const targets = new Map(chosen.map(targetFor).map((target) => [JSON.stringify(target), target]));
+  const waiting = [...targets.values()];
+  let failures = 0;
   await inParallel(async () => {
-    const controls = new Controls(patienceMs);
-    for (let ground = waiting.shift(); ground !== undefined; ground = waiting.shift()) {
-      const where = describeGround(ground);
+    const controls = new Controls(timeoutMs);
+    for (let target = waiting.shift(); target !== undefined; target = waiting.shift()) {
+      const where = describeTarget(target);
       for (let seed = 1; seed <= seeds; seed++) {
-        const failure = await controls.run(ground, seed);
+        const failure = await controls.run(target, seed);
         if (failure === null) continue;
-        found++;
+        failures++;
         console.log(`${where}, seed ${seed}: ${failure.property}: ${failure.message}`);
       }
       process.stderr.write(`${where}: ${seeds} seeds\n`);
     }
     controls.stop();
   });
-  console.log(`${found} of ${grounds.size * seeds} runs fail without any defect`);
-  return found > 0 ? 1 : 0;
+  console.log(`${failures} of ${targets.size * seeds} runs fail without any defect`);
+  return failures > 0 ? 1 : 0;
 }
 
 async function inParallel(work: () => Promise<void>): Promise<void> {
   await Promise.all(Array.from({ length: jobs }, work));
 }
 
-function select(): readonly Defect[] {
-  const rooms = new Set(defects.map(({ room }) => room as string));
-  if (values.room !== undefined && !rooms.has(values.room)) {
-    refuse(`--room ${values.room}: there are ${[...rooms].join(", ")}`);
+function select(): readonly Mutant[] {
+  const modules = new Set(mutants.map(({ module }) => module as string));
+  if (values.module !== undefined && !modules.has(values.module)) {
+    exitWithUsageError(`--room ${values.module}: there are ${[...modules].join(", ")}`);
   }
   if (values.engine !== undefined && !engines.has(values.engine)) {
-    refuse(`--engine ${values.engine}: there are ${[...engines.keys()].join(", ")}`);
+    exitWithUsageError(`--engine ${values.engine}: there are ${[...engines.keys()].join(", ")}`);
   }
   const names = values.only?.split(",") ?? null;
   for (const name of names ?? []) {
-    if (!defects.some((one) => one.name === name)) refuse(`--only ${name}: there is no such defect in the zoo`);
+    if (!mutants.some((mutant) => mutant.name === name))
+      exitWithUsageError(`--only ${name}: there is no such defect in the zoo`);
   }
-  return defects.filter(
-    ({ name, room, engine }) =>
+  return mutants.filter(
+    ({ name, module, engine }) =>
       (names?.includes(name) ?? true) &&
-      (values.room === undefined || values.room === room) &&
+      (values.module === undefined || values.module === module) &&
       (values.engine === undefined || engine === "any" || engine === values.engine),
   );
 }
 
 function readLevel(text: string | undefined): Level | null {
   if (text === undefined || text === "cluster" || text === "engine" || text === "protocol") return text ?? null;
-  return refuse(`--level ${text}: it is cluster, engine or protocol`);
+  return exitWithUsageError(`--level ${text}: it is cluster, engine or protocol`);
 }
 
-function numberOf(name: string, text: string, least: number): number {
+function parseInteger(name: string, text: string, min: number): number {
   const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < least)
-    refuse(`--${name} ${text}: give a whole number of at least ${least}`);
+  if (!Number.isSafeInteger(value) || value < min)
+    exitWithUsageError(`--${name} ${text}: give a whole number of at least ${min}`);
   return value;
 }
 
-function refuse(line: string): never {
+function exitWithUsageError(line: string): never {
   process.stderr.write(`zoo: ${line}\n`);
   process.exit(2);
 }

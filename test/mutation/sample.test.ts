@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
-import { defects } from "./catalogue.ts";
-import { Controls, hunt } from "./detect.ts";
-import { homeOf } from "./target.ts";
+import { mutants } from "./catalogue.ts";
+import { Controls, detect } from "./detect.ts";
+import { targetOf } from "./target.ts";
 
 const sample = [
   "figure-8",
@@ -27,22 +27,22 @@ const sample = [
   "id-not-compared",
 ] as const;
 /** Nobody said what is wrong. */
-const SPEECHLESS = ["no exception", "the process died", "never came to rest"];
-const PATIENCE_MS = 60_000;
+const UNSPECIFIC_FAILURES = ["no exception", "the process died", "never came to rest"];
+const TIMEOUT_MS = 60_000;
 
 describe("a sample of the zoo", () => {
-  const controls = new Controls(PATIENCE_MS);
+  const controls = new Controls(TIMEOUT_MS);
   after(() => controls.stop());
 
   for (const name of sample) {
-    it(`${name} is caught`, { timeout: 3 * PATIENCE_MS }, async () => {
-      const defect = defects.find((one) => one.name === name);
-      assert.ok(defect !== undefined, `there is no defect ${name} in test/mutation/catalogue.ts`);
-      const options = { ground: homeOf(defect, "raft"), seeds: 60, rateSeeds: 0, patienceMs: PATIENCE_MS };
-      const { find } = await hunt(defect, options, controls);
-      assert.ok(find !== null, `${name} escaped in ${options.seeds} seeds`);
-      const { property, message } = find.failure;
-      assert.ok(!SPEECHLESS.includes(property), `${property}: ${message}`);
+    it(`${name} is caught`, { timeout: 3 * TIMEOUT_MS }, async () => {
+      const mutant = mutants.find((candidate) => candidate.name === name);
+      assert.ok(mutant !== undefined, `there is no defect ${name} in test/mutation/catalogue.ts`);
+      const options = { target: targetOf(mutant, "raft"), seeds: 60, rateSeeds: 0, timeoutMs: TIMEOUT_MS };
+      const { detection } = await detect(mutant, options, controls);
+      assert.ok(detection !== null, `${name} escaped in ${options.seeds} seeds`);
+      const { property, message } = detection.failure;
+      assert.ok(!UNSPECIFIC_FAILURES.includes(property), `${property}: ${message}`);
     });
   }
 });

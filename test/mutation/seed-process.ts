@@ -5,23 +5,23 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { cpuMsOf } from "./child-cpu.ts";
-import { defectVariable } from "./loader.ts";
-import type { Defect, Level } from "./mutant.ts";
-import type { Ground } from "./target.ts";
+import { mutantVariable } from "./loader.ts";
+import type { Level, Mutant } from "./mutant.ts";
+import type { Target } from "./target.ts";
 
 export interface Failure {
   readonly property: string;
   readonly message: string;
 }
 
-export interface SeedQuestion {
+export interface SeedRequest {
   readonly seed: number;
-  readonly habitat: Ground["habitat"];
+  readonly profile: Target["profile"];
   /** Name of the engine, as in `src/server/consensus/engines.ts`. */
   readonly engine: string;
 }
 
-export interface SeedAnswer {
+export interface SeedResponse {
   readonly seed: number;
   readonly failure: Failure | null;
   /** What the process has used of the processor since its start, ms. */
@@ -32,26 +32,26 @@ export interface SeedAnswer {
 
 export interface SeedProcessOptions {
   /** Null: the program as it is. */
-  readonly defect: Defect | null;
+  readonly mutant: Mutant | null;
   readonly level: Level;
   /** Time of the processor for one seed, milliseconds; real time where the system does not tell. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
 }
 
 const program = fileURLToPath(new URL("seed-runner.ts", import.meta.url));
 const loader = new URL("loader.ts", import.meta.url).href;
 /** Loading the sources takes a second or two; a machine at its limits, a while longer. */
-const startMs = 120_000;
+const START_TIMEOUT_MS = 120_000;
 /** Not in the system's temporary directory: others could write there what is then run. */
-const COMPILED = fileURLToPath(new URL("../../node_modules/.cache/compile", import.meta.url));
-const neverEnded: Failure = { property: "never came to rest", message: "no end within the patience, twice" };
+const COMPILE_CACHE = fileURLToPath(new URL("../../node_modules/.cache/compile", import.meta.url));
+const timedOut: Failure = { property: "never came to rest", message: "no end within the patience, twice" };
 /** Of what a dying process wrote, the end says why. */
-const lastWords = 2_000;
+const STDERR_TAIL_LENGTH = 2_000;
 
 export class SeedProcess {
   readonly #options: SeedProcessOptions;
   #child: ChildProcess | null = null;
-  #said = "";
+  #stderr = "";
   /** Of processes that have ended, and of this one at its last answer. */
   #formerCpuMs = 0;
   #cpuMs = 0;
@@ -64,11 +64,11 @@ export class SeedProcess {
    * What is wrong with this seed; null: nothing.
    * @throws Error if the process cannot be started, or does not run the patched files: nothing was measured then
    */
-  async run(seed: number, { engine, habitat }: Omit<SeedQuestion, "seed">): Promise<Failure | null> {
-    const question = { seed, engine, habitat };
-    const failure = await this.#try(question);
+  async run(seed: number, { engine, profile }: Omit<SeedRequest, "seed">): Promise<Failure | null> {
+    const request = { seed, engine, profile };
+    const failure = await this.#try(request);
     // A machine at its limits is no find: what hangs, hangs twice.
-    return failure === neverEnded ? await this.#try(question) : failure;
+    return failure === timedOut ? await this.#try(request) : failure;
   }
 
   /** Seconds of the processor that its seeds have taken, and the loading of what they run. */
@@ -83,45 +83,47 @@ export class SeedProcess {
     this.#cpuMs = 0;
   }
 
-  async #try(question: SeedQuestion): Promise<Failure | null> {
-    const { defect, patienceMs } = this.#options;
+  async #try(request: SeedRequest): Promise<Failure | null> {
+    const { mutant, timeoutMs } = this.#options;
     this.#child ??= await this.#start();
     const child = this.#child;
-    const heard = hear(child, patienceMs);
-    child.send(question);
-    const { message, end } = await heard;
+    const pending = nextMessage(child, timeoutMs);
+    child.send(request);
+    const { message, end } = await pending;
     if (end !== null) {
       this.stop();
-      if (end === "silence") return neverEnded;
-      return { property: "the process died", message: `${end}\n${this.#said}` };
+      if (end === "silence") return timedOut;
+      return { property: "the process died", message: `${end}\n${this.#stderr}` };
     }
-    const { failure, cpuMs, unpatched } = message as SeedAnswer;
+    const { failure, cpuMs, unpatched } = message as SeedResponse;
     this.#cpuMs = cpuMs;
     if (unpatched.length > 0) {
       this.stop();
       throw new Error(
-        `seed ${question.seed} ran without ${unpatched.join(", ")}: ${defect?.name} cannot show at this level`,
+        `seed ${request.seed} ran without ${unpatched.join(", ")}: ${mutant?.name} cannot show at this level`,
       );
     }
     return failure;
   }
 
   async #start(): Promise<ChildProcess> {
-    const { defect, level } = this.#options;
-    this.#said = "";
+    const { mutant, level } = this.#options;
+    this.#stderr = "";
     const child = fork(program, [level], {
       execArgv: ["--import", loader],
       // All run the same sources, but for some lines: what one has compiled others need not.
-      env: { NODE_COMPILE_CACHE: COMPILED, ...process.env, [defectVariable]: defect?.name ?? "" },
+      env: { NODE_COMPILE_CACHE: COMPILE_CACHE, ...process.env, [mutantVariable]: mutant?.name ?? "" },
       stdio: ["ignore", "ignore", "pipe", "ipc"],
     });
     child.stderr?.on("data", (chunk: Buffer) => {
-      this.#said = `${this.#said}${chunk.toString()}`.slice(-lastWords);
+      this.#stderr = `${this.#stderr}${chunk.toString()}`.slice(-STDERR_TAIL_LENGTH);
     });
-    const { end } = await hear(child, startMs);
+    const { end } = await nextMessage(child, START_TIMEOUT_MS);
     if (end === null) return child;
     child.kill("SIGKILL");
-    throw new Error(`the process for ${defect?.name ?? "the program as it is"} did not start (${end}):\n${this.#said}`);
+    throw new Error(
+      `the process for ${mutant?.name ?? "the program as it is"} did not start (${end}):\n${this.#stderr}`,
+    );
   }
 }
 
@@ -129,26 +131,26 @@ export class SeedProcess {
 const IDLE_MS = 20;
 
 /** The next message of a child, or how it ended instead. */
-function hear(child: ChildProcess, patienceMs: number): Promise<{ message: unknown; end: string | null }> {
+function nextMessage(child: ChildProcess, timeoutMs: number): Promise<{ message: unknown; end: string | null }> {
   return new Promise((resolve) => {
-    const over = (message: unknown, end: string | null): void => {
+    const finish = (message: unknown, end: string | null): void => {
       clearInterval(timer);
       child.off("message", onMessage);
       child.off("close", onClose);
       resolve({ message, end });
     };
-    const onMessage = (message: unknown): void => over(message, null);
+    const onMessage = (message: unknown): void => finish(message, null);
     // Not "exit": what it wrote last may still be on its way.
     const onClose = (code: number | null, signal: string | null): void =>
-      over(null, signal === null ? `ended with code ${code}` : `ended by ${signal}`);
-    const begun = cpuMsOf(child.pid);
-    let before = begun;
+      finish(null, signal === null ? `ended with code ${code}` : `ended by ${signal}`);
+    const startCpuMs = cpuMsOf(child.pid);
+    let before = startCpuMs;
     const timer = setInterval(() => {
       const now = cpuMsOf(child.pid);
-      const waits = now === null || before === null || now - before < IDLE_MS;
-      if (waits || now - (begun ?? 0) >= patienceMs) over(null, "silence");
+      const isIdle = now === null || before === null || now - before < IDLE_MS;
+      if (isIdle || now - (startCpuMs ?? 0) >= timeoutMs) finish(null, "silence");
       before = now;
-    }, patienceMs);
+    }, timeoutMs);
     child.once("message", onMessage);
     child.once("close", onClose);
   });

@@ -9,27 +9,27 @@
  * never counts as a find.
  */
 import { SafetyViolation } from "../../src/server/consensus/invariant-checks/violation.ts";
-import { isOfEngines, livedIn } from "./engine-fault-profiles.ts";
+import { applyEngineProfile, isEngineProfile } from "./engine-fault-profiles.ts";
 import { unpatchedFiles } from "./loader.ts";
 import type { Level } from "./mutant.ts";
-import type { SeedAnswer, SeedQuestion } from "./seed-process.ts";
+import type { SeedRequest, SeedResponse } from "./seed-process.ts";
 
-type Failure = SeedAnswer["failure"];
-type Run = (question: SeedQuestion) => Promise<Failure>;
+type Failure = SeedResponse["failure"];
+type Run = (request: SeedRequest) => Promise<Failure>;
 
 /** Only the level that is asked for is loaded: each must be able to run without the other. */
 async function loadLevel(level: Level): Promise<Run> {
   if (level === "engine") {
     const { drawPlan, runSwarm } = await import("../../src/server/consensus/testing/swarm.ts");
     const { engines } = await import("../../src/server/consensus/engines.ts");
-    return async ({ seed, engine, habitat }) => {
+    return async ({ seed, engine, profile }) => {
       const kind = engines.get(engine);
       if (kind === undefined) throw new Error(`there is no engine ${engine}: ${[...engines.keys()].join(", ")}`);
       try {
-        runSwarm(kind, livedIn(habitat, drawPlan(seed)));
+        runSwarm(kind, applyEngineProfile(profile, drawPlan(seed)));
         return null;
       } catch (error) {
-        return describe(error);
+        return toFailure(error);
       }
     };
   }
@@ -39,20 +39,20 @@ async function loadLevel(level: Level): Promise<Run> {
       try {
         return runProtocolSeed(seed);
       } catch (error) {
-        return describe(error);
+        return toFailure(error);
       }
     };
   }
   const { runPlan } = await import("../../src/simulator/cluster/run-seed.ts");
   const { planOf } = await import("./fault-profiles.ts");
-  return async ({ seed, engine, habitat }) => {
-    if (isOfEngines(habitat)) throw new Error(`whole members have no habitat "${habitat}"`);
-    return (await runPlan(planOf(seed, engine, habitat))).failure;
+  return async ({ seed, engine, profile }) => {
+    if (isEngineProfile(profile)) throw new Error(`whole members have no habitat "${profile}"`);
+    return (await runPlan(planOf(seed, engine, profile))).failure;
   };
 }
 
 /** The property is what was violated, not the seed in which it was. */
-function describe(thrown: unknown): Failure {
+function toFailure(thrown: unknown): Failure {
   const error = thrown instanceof Error && thrown.cause instanceof Error ? thrown.cause : thrown;
   if (error instanceof SafetyViolation) return { property: error.property, message: error.message };
   if (!(error instanceof Error)) return { property: "no exception", message: String(error) };
@@ -60,15 +60,15 @@ function describe(thrown: unknown): Failure {
   return { property, message: error.message };
 }
 
-const asked = process.argv[2];
-const level: Level = asked === "engine" || asked === "protocol" ? asked : "cluster";
+const requestedLevel = process.argv[2];
+const level: Level = requestedLevel === "engine" || requestedLevel === "protocol" ? requestedLevel : "cluster";
 const run = await loadLevel(level);
-process.on("message", (question: SeedQuestion) => {
-  void run(question).then((failure) => {
+process.on("message", (request: SeedRequest) => {
+  void run(request).then((failure) => {
     const { user, system } = process.cpuUsage();
     const cpuMs = (user + system) / 1_000;
-    const answer: SeedAnswer = { seed: question.seed, failure, cpuMs, unpatched: unpatchedFiles() };
-    process.send?.(answer);
+    const response: SeedResponse = { seed: request.seed, failure, cpuMs, unpatched: unpatchedFiles() };
+    process.send?.(response);
   });
 });
 process.on("disconnect", () => process.exit());

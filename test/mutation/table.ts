@@ -1,18 +1,18 @@
 /** What the hunts came to, for people. */
 
-import type { Hunt } from "./detect.ts";
-import { describeGround } from "./target.ts";
+import type { MutantResult } from "./detect.ts";
+import { describeTarget } from "./target.ts";
 
 /** A line about one hunt, for when it is over. */
-export function describeHunt({ defect, find, unsound, seconds }: Hunt): string {
-  const also = unsound.length === 0 ? "" : ` (fails without it, too: seeds ${unsound.join(", ")})`;
-  if (find === null) return `${defect.name} escaped in ${seconds.toFixed(0)} s${also}`;
-  const [fact = ""] = find.failure.message.split("\n");
-  return `${defect.name} caught by "${find.failure.property}" in seed ${find.seed}, after ${find.seconds.toFixed(1)} s: ${fact.slice(0, 160)}${also}`;
+export function describeResult({ mutant, detection, controlFailures, seconds }: MutantResult): string {
+  const also = controlFailures.length === 0 ? "" : ` (fails without it, too: seeds ${controlFailures.join(", ")})`;
+  if (detection === null) return `${mutant.name} escaped in ${seconds.toFixed(0)} s${also}`;
+  const [firstLine = ""] = detection.failure.message.split("\n");
+  return `${mutant.name} caught by "${detection.failure.property}" in seed ${detection.seed}, after ${detection.seconds.toFixed(1)} s: ${firstLine.slice(0, 160)}${also}`;
 }
 
 /** All of them: defect, engine, where, caught by, after how many seeds, seconds, and in how many of the next, if that was asked. */
-export function table(hunts: readonly Hunt[], rateSeeds: number): string {
+export function table(results: readonly MutantResult[], rateSeeds: number): string {
   const head = [
     "defect",
     "engine",
@@ -22,19 +22,19 @@ export function table(hunts: readonly Hunt[], rateSeeds: number): string {
     "seconds",
     ...(rateSeeds > 0 ? [`of next ${rateSeeds}`] : []),
   ];
-  const rows = hunts.map(({ defect, ground, find, seconds }) => {
-    const where = describeGround(ground);
+  const rows = results.map(({ mutant, target, detection, seconds }) => {
+    const where = describeTarget(target);
     const row =
-      find === null
-        ? [defect.name, ground.engine, where, "ESCAPED", "-", seconds.toFixed(1), "-"]
+      detection === null
+        ? [mutant.name, target.engine, where, "ESCAPED", "-", seconds.toFixed(1), "-"]
         : [
-            defect.name,
-            ground.engine,
+            mutant.name,
+            target.engine,
             where,
-            find.failure.property,
-            `${find.seed}`,
-            find.seconds.toFixed(1),
-            `${find.again}`,
+            detection.failure.property,
+            `${detection.seed}`,
+            detection.seconds.toFixed(1),
+            `${detection.repeatCount}`,
           ];
     return row.slice(0, head.length);
   });

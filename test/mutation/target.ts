@@ -1,17 +1,17 @@
 /** Where a defect is hunted: what a seed stands for there. */
 
-import { type EngineHabitatName, isOfEngines } from "./engine-fault-profiles.ts";
-import type { HabitatName } from "./fault-profiles.ts";
-import { type Defect, type Level, levelOf } from "./mutant.ts";
+import { type EngineProfileName, isEngineProfile } from "./engine-fault-profiles.ts";
+import type { ProfileName } from "./fault-profiles.ts";
+import { type Level, levelOf, type Mutant } from "./mutant.ts";
 
-export interface Ground {
+export interface Target {
   readonly level: Level;
-  readonly habitat: HabitatName | EngineHabitatName;
+  readonly profile: ProfileName | EngineProfileName;
   /** Name in `src/server/consensus/engines.ts`. */
   readonly engine: string;
 }
 
-export interface GroundWish {
+export interface TargetOptions {
   /** Absent: where the defect shows soonest. */
   readonly level?: Level | null;
   /** Plans as they are drawn, whatever habitat the defect has. */
@@ -19,15 +19,23 @@ export interface GroundWish {
 }
 
 /** @param anyEngine what runs for a defect that any protocol shows. */
-export function homeOf(defect: Defect, anyEngine: string, { level = null, wild = false }: GroundWish = {}): Ground {
-  const at = level ?? levelOf(defect);
-  const { habitat = "any life", engine } = defect;
-  const isThere = !wild && at === (isOfEngines(habitat) ? "engine" : "cluster");
-  return { level: at, habitat: isThere ? habitat : "any life", engine: engine === "any" ? anyEngine : engine };
+export function targetOf(
+  mutant: Mutant,
+  anyEngine: string,
+  { level = null, wild = false }: TargetOptions = {},
+): Target {
+  const chosenLevel = level ?? levelOf(mutant);
+  const { profile = "any life", engine } = mutant;
+  const usesProfile = !wild && chosenLevel === (isEngineProfile(profile) ? "engine" : "cluster");
+  return {
+    level: chosenLevel,
+    profile: usesProfile ? profile : "any life",
+    engine: engine === "any" ? anyEngine : engine,
+  };
 }
 
-export function describeGround({ level, habitat }: Ground): string {
+export function describeTarget({ level, profile }: Target): string {
   if (level === "protocol") return "commit protocols";
-  if (level === "cluster") return habitat;
-  return habitat === "any life" ? "bare engines" : `engines: ${habitat}`;
+  if (level === "cluster") return profile;
+  return profile === "any life" ? "bare engines" : `engines: ${profile}`;
 }

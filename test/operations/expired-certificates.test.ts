@@ -35,7 +35,7 @@ async function serve(t: TestContext, other: Issued, identity: Issued = own) {
     { certFile: identity.certFile, keyFile: identity.keyFile, trustedCaFile: caFile },
     {
       side: "peer",
-      lookEveryMs: 20,
+      pollIntervalMs: 20,
       logger: { ...nullLogger, warn: (_, line) => void warnings.push(line) },
       policy: { revoked: new RevocationList(crlFile), commonNames: [], hostnames: [] },
     },

@@ -7,10 +7,10 @@ import type { Method } from "../../src/server/member/grpc-listener.ts";
 import type { MemberOptions } from "../../src/server/member/member-options.ts";
 import { createMethods } from "../../src/server/member/methods.ts";
 import { execute } from "../../src/server/member/service-context.ts";
-import { ownCommand } from "../../src/server/state-machine/command.ts";
+import { clusterCommand } from "../../src/server/state-machine/command.ts";
 import { rangeRequest } from "../../src/shared/wire/range-request.ts";
 import type { VirtualMachine } from "../../src/simulator/virtual/machine.ts";
-import { MachineRoom } from "../../src/simulator/virtual/testing/fixture.ts";
+import { MachineFixture } from "../../src/simulator/virtual/testing/fixture.ts";
 
 export type Options = Partial<MemberOptions>;
 export const FORCE = { forceNewCluster: true };
@@ -18,14 +18,14 @@ export const urlsOf = (name: string): string[] => [`http://${name}:2380`];
 
 export class Member {
   readonly machine: VirtualMachine;
-  readonly #sim: MachineRoom;
+  readonly #sim: MachineFixture;
   readonly #options: Options;
   #running: RunningMember | null = null;
   methods: readonly Method[] = [];
   /** Warnings and errors of all its starts. */
   readonly log: string[] = [];
 
-  constructor(sim: MachineRoom, name: string, options: Options) {
+  constructor(sim: MachineFixture, name: string, options: Options) {
     this.machine = sim.machine(name);
     this.#sim = sim;
     this.#options = options;
@@ -77,12 +77,12 @@ export class Member {
   }
 
   async put(key: string, value = ""): Promise<void> {
-    await this.run(() => execute(this.replica, ownCommand({ type: "put", request: putRequest(key, value) })));
+    await this.run(() => execute(this.replica, clusterCommand({ type: "put", request: putRequest(key, value) })));
   }
 
   /** Starts a put without waiting for its outcome. */
   propose(key: string): void {
-    const command = ownCommand({ type: "put", request: putRequest(key, "") });
+    const command = clusterCommand({ type: "put", request: putRequest(key, "") });
     this.machine.process?.enter(() => this.replica.propose(command, () => undefined));
   }
 
@@ -100,8 +100,8 @@ export const KEYS: string[] = Array.from({ length: 9 }, (_, i) => `k${i}`);
 export async function cluster(
   options: Options,
   seed = 1,
-): Promise<{ sim: MachineRoom; a: Member; b: Member; c: Member }> {
-  const sim = new MachineRoom(seed);
+): Promise<{ sim: MachineFixture; a: Member; b: Member; c: Member }> {
+  const sim = new MachineFixture(seed);
   const [a, b, c] = [new Member(sim, "a", options), new Member(sim, "b", options), new Member(sim, "c", options)];
   await sim.until(Promise.all([a.boot(), b.boot(), c.boot()]));
   for (const key of KEYS) await a.put(key);

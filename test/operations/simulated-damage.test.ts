@@ -8,9 +8,9 @@ import { writeMember } from "../../src/server/member/repair/write-member.ts";
 import { execute, linearize } from "../../src/server/member/service-context.ts";
 import { decodeSlot, encodeSlot } from "../../src/server/persistence/tail.ts";
 import { AlarmType } from "../../src/server/state-machine/alarms.ts";
-import { ownCommand } from "../../src/server/state-machine/command.ts";
+import { clusterCommand } from "../../src/server/state-machine/command.ts";
 import { diskFault } from "../../src/simulator/virtual/disk-fault.ts";
-import { MachineRoom } from "../../src/simulator/virtual/testing/fixture.ts";
+import { MachineFixture } from "../../src/simulator/virtual/testing/fixture.ts";
 import { cluster, FORCE, KEYS, Member, urlsOf } from "./simulated-cluster.ts";
 
 const WRITES = 90;
@@ -211,7 +211,7 @@ for (const skipMissing of [false, true]) {
 test("a CORRUPT alarm does not prevent a repair with a loss, and stays active", async () => {
   const { sim, a, b, c } = await cluster({});
   const alarm = { memberId: b.replica.memberId, alarm: AlarmType.corrupt };
-  await a.run(() => execute(a.replica, ownCommand({ type: "alarm", action: "activate", ...alarm })));
+  await a.run(() => execute(a.replica, clusterCommand({ type: "alarm", action: "activate", ...alarm })));
   await stop(sim, [a, b, c]);
   assert.equal((await repair(sim, [a])).isComplete, false);
   const { revision, alarms } = a.replica.keyspace;
@@ -266,7 +266,7 @@ test("a repaired member refuses its old peers, and new members can join it", asy
 });
 
 test("one flipped bit anywhere in a single member's log loses at most the entry that holds it", async () => {
-  const sim = new MachineRoom(1);
+  const sim = new MachineFixture(1);
   const a = new Member(sim, "a", { initialCluster: [{ name: "a", peerUrls: urlsOf("a") }] });
   await a.restart();
   for (const key of KEYS) await a.put(key, "x");
@@ -331,7 +331,7 @@ for (const [version, convert] of Object.entries({ "this version": () => undefine
   });
 
   test(`${version}: a cluster that grew to three repairs its first member, although its flags list one`, async () => {
-    const sim = new MachineRoom(1);
+    const sim = new MachineFixture(1);
     const three = ["a", "b", "c"].map((name) => ({ name, peerUrls: urlsOf(name) }));
     const a = new Member(sim, "a", { initialCluster: three.slice(0, 1) });
     await a.restart();

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { StreamCall } from "../../src/server/member/grpc-listener.ts";
 import { execute, linearize } from "../../src/server/member/service-context.ts";
 import { AuthOperation } from "../../src/server/state-machine/auth/change.ts";
-import { ownCommand } from "../../src/server/state-machine/command.ts";
+import { clusterCommand } from "../../src/server/state-machine/command.ts";
 import { snapshot } from "../../src/shared/wire/methods.ts";
 import { cluster, FORCE, KEYS, type Member } from "./simulated-cluster.ts";
 
@@ -15,7 +15,7 @@ test("a forced cluster keeps its users and replaces the token secret", async () 
     { operation: AuthOperation.userGrantRole, user: "root", role: "root" },
     { operation: AuthOperation.enable, secret: "old" },
   ]) {
-    await a.run(() => execute(a.replica, ownCommand({ type: "auth", change })));
+    await a.run(() => execute(a.replica, clusterCommand({ type: "auth", change })));
   }
   await a.put("syncs the log");
   for (const { machine } of [a, b, c]) machine.kill();
@@ -156,7 +156,7 @@ async function download(member: Member): Promise<{ blobs: Buffer[]; drain: () =>
     writable: false,
     metadata: () => null,
     onCancel: () => undefined,
-    inTurn: (run) => run(),
+    scheduleWork: (run) => run(),
     onDrain: (handle) => {
       drain = handle;
     },

@@ -9,7 +9,7 @@ import { after, suite, type TestContext, test } from "node:test";
 import { connect, start } from "../../src/index.ts";
 import { startMember } from "../../src/server/member/member.ts";
 import type { MemberOptions } from "../../src/server/member/member-options.ts";
-import { openEncryptions, tlsProblems } from "../../src/server/member/tls/contexts.ts";
+import { openTlsContexts, tlsProblems } from "../../src/server/member/tls/contexts.ts";
 import { keepSelfSigned } from "../../src/server/member/tls/self-signed.ts";
 import { peerAddress } from "../../src/server/replica/peers.ts";
 import { nullLogger } from "../../src/shared/node/logger.ts";
@@ -127,7 +127,7 @@ suite("peer TLS", { timeout: 600_000 }, () => {
 
   test("a member with only TLS URLs uses TLS for an http:// URL in the member list", async (t) => {
     const [url = ""] = await tcp("https");
-    using encryptions = await openEncryptions(memberOptions([url], 0, mtls(pki.issue("member"))), nullLogger);
+    using encryptions = await openTlsContexts(memberOptions([url], 0, mtls(pki.issue("member"))), nullLogger);
     const address = peerAddress(await freeUrl());
     const listener = await nodeNetwork.listen(address, (connection) => connection.write([Buffer.from("plaintext")]));
     t.after(() => listener.close());

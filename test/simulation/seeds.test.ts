@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { fastPathMarks } from "../../src/simulator/cluster/coverage.ts";
+import { fastPathCounters } from "../../src/simulator/cluster/coverage.ts";
 import { assertReached, simulate } from "./simulate.ts";
 
 const quorate = fileURLToPath(new URL("../../bin/quorate", import.meta.url));
@@ -16,7 +16,7 @@ const wanted = Number(process.env["QUORATE_TEST_SEEDS"] ?? 0);
 test("a fixed batch of seeds keeps every guarantee, and reaches every fast path of the server", () => {
   const seeds = wanted || FIXED;
   const report = simulate("--seed", "1", "--seeds", String(seeds));
-  if (seeds >= FIXED) assertReached(report, fastPathMarks);
+  if (seeds >= FIXED) assertReached(report, fastPathCounters);
 });
 
 test("a failing seed is replayed by the command that was printed", () => {

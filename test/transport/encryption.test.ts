@@ -37,7 +37,7 @@ suite("encrypted connections between members", { timeout: 120_000 }, () => {
   function encryption(paths: CertificateFiles, said: string[] = [], handshakeMs = 10_000): Encryption {
     const say = (_fields: unknown, message: string): void => void said.push(message);
     const logger: Logger = { debug: say, info: say, warn: say, error: say };
-    const made = new Encryption(paths, { logger, side: "peer", lookEveryMs: 20, handshakeMs });
+    const made = new Encryption(paths, { logger, side: "peer", pollIntervalMs: 20, handshakeMs });
     undo.push(() => made[Symbol.dispose]());
     return made;
   }

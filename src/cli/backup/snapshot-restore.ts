@@ -3,10 +3,10 @@ import { createHash, createHmac, randomBytes } from "node:crypto";
 import type { ClusterId } from "../../environment.ts";
 import { engines } from "../../server/consensus/engines.ts";
 import { DEFAULT_ENGINE, type InitialCluster, newCluster } from "../../server/member/bootstrap.ts";
-import { chooseEngine, engineWord } from "../../server/member/choose-engine.ts";
+import { chooseEngine, formatEngineChoice } from "../../server/member/choose-engine.ts";
 import type { IdentifyOptions } from "../../server/member/identify.ts";
 import { seedStorage } from "../../server/member/seed-storage.ts";
-import { ownCommand } from "../../server/state-machine/command.ts";
+import { clusterCommand } from "../../server/state-machine/command.ts";
 import { MAX_BUMPED_REVISION } from "../../server/state-machine/mvcc.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
 import { usageError } from "../failure.ts";
@@ -38,7 +38,7 @@ export async function restoreSnapshot(path: string, options: SnapshotRestoreOpti
   } = options;
   const environment = nodeEnvironment();
   const choice = chooseEngine(engines, options, DEFAULT_ENGINE, initialCluster.length);
-  const engine = engineWord(choice);
+  const engine = formatEngineChoice(choice);
   const cluster = newCluster(initialCluster, name, initialAdvertisePeerUrls, initialClusterToken, engine);
   const target = { directory: dataDir, flag: "--data-dir" };
   await requireEmpty(environment.disk, target);
@@ -47,7 +47,7 @@ export async function restoreSnapshot(path: string, options: SnapshotRestoreOpti
   const revision = chooseRevision(file, options);
   const keyspace = await loadSnapshot(file);
   if (revision > keyspace.revision) {
-    const result = keyspace.apply(ownCommand({ type: "bumpRevision", revision }));
+    const result = keyspace.apply(clusterCommand({ type: "bumpRevision", revision }));
     if (result.type === "error") throw result.error;
   }
   const clusterId = restoredClusterId(cluster.clusterId, file, revision);

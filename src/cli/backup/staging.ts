@@ -6,10 +6,10 @@ import { isMissing } from "../../server/persistence/errors.ts";
 import { identityName } from "../../server/persistence/identity.ts";
 import {
   isIgnoredName,
+  lockDirectory,
   logName,
   snapshotsName,
   stagingName,
-  takeDirectory,
 } from "../../server/persistence/open-storage.ts";
 import { tailName } from "../../server/persistence/tail.ts";
 import { oneLine, usageError } from "../failure.ts";
@@ -40,7 +40,7 @@ export async function populate<T>(disk: Disk, target: Target, write: (staging: s
   const { directory } = target;
   const staging = join(directory, stagingName);
   const clear = (): Promise<void> => rm(staging, { recursive: true, force: true });
-  const lock = await takeDirectory(disk, directory);
+  const lock = await lockDirectory(disk, directory);
   try {
     await requireEmpty(disk, target);
     await clear();

@@ -7,7 +7,7 @@ import { hasCode } from "../../client/context/operation-context.ts";
 import { folderOf } from "../../server/member/sharing/folder.ts";
 import { awaitHost, dialHost } from "../../server/member/sharing/shared-dialler.ts";
 import { SharedStore } from "../../server/member/sharing/shared-store.ts";
-import { isMissing, isNoDirectory } from "../../server/persistence/errors.ts";
+import { isMissing, isNotDirectory } from "../../server/persistence/errors.ts";
 import { identityName } from "../../server/persistence/identity.ts";
 import { oneLine, usageError } from "../failure.ts";
 import type { Endpoint } from "./endpoints.ts";
@@ -60,7 +60,7 @@ function exists(path: string): boolean {
     fs.accessSync(path);
     return true;
   } catch (error) {
-    if (isMissing(error) || isNoDirectory(error)) return false;
+    if (isMissing(error) || isNotDirectory(error)) return false;
     throw usageError(`--data-dir: ${oneLine(error)}; run the command as the directory's owner`);
   }
 }

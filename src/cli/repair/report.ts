@@ -10,7 +10,7 @@ import { hexId, printable } from "../format/table.ts";
 /** What is damaged in the inputs, and what no input has. */
 export function findingLines(salvaged: Salvaged, rebuilt: Rebuilt, skipMissing: boolean): string[] {
   const { missing, laterEntries, intactRevision, unconfirmed, unread, next } = rebuilt;
-  const lines = salvaged.damage.map(({ path, what }) => `damaged: ${path}: ${what}`);
+  const lines = salvaged.damage.map(({ path, description }) => `damaged: ${path}: ${description}`);
   for (const range of missing) lines.push(`missing: ${describeMissing(range)}`);
   if (missing.length > 0) lines.push(`the history is intact up to revision ${intactRevision}`);
   if (laterEntries > 0) {

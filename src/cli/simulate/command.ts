@@ -3,7 +3,7 @@ import { availableParallelism } from "node:os";
 import { type Command, InvalidArgumentError } from "commander";
 import { engineNames } from "../../server/consensus/engine-names.ts";
 import { type FaultKind, faultKinds } from "../../simulator/cluster/faults/fault.ts";
-import { programFaultKinds } from "../../simulator/cluster/plan/recipe-plan.ts";
+import { clientFaultKinds } from "../../simulator/cluster/plan/recipe-plan.ts";
 import { example } from "../commands/help.ts";
 import { engineName } from "../engine-name.ts";
 import { callError, usageError } from "../failure.ts";
@@ -105,7 +105,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       terminal.out(
         "\nApplication faults (with --recipes, --work, --transactions or --three-phase; not valid in --faults):\n",
       );
-      list(programFaultKinds);
+      list(clientFaultKinds);
       return;
     }
     if (settings.keep !== undefined && (settings.seed === undefined || (settings.seeds ?? 1) > 1)) {

@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { describeFault } from "../../simulator/cluster/faults/fault.ts";
 import { faultCount } from "../../simulator/cluster/plan/draw.ts";
-import { describeProgramFault } from "../../simulator/cluster/plan/recipe-plan.ts";
+import { describeClientFault } from "../../simulator/cluster/plan/recipe-plan.ts";
 import { runSeed, type SeedOptions, type SeedResult } from "../../simulator/cluster/run-seed.ts";
 import { shrink } from "../../simulator/cluster/shrink.ts";
 import { table } from "../format/table.ts";
@@ -123,7 +123,7 @@ async function explain(failure: SeedSummary, run: Run, terminal: Terminal): Prom
 function tell(result: SeedResult, terminal: Terminal): void {
   const { plan, failure, trace: lines } = result;
   terminal.out(`\nseed ${plan.seed}: ${plan.cluster.members} members, ${JSON.stringify(plan.cluster)}\n`);
-  const faults = [...plan.faults.map(describeFault), ...(plan.recipes?.faults.map(describeProgramFault) ?? [])];
+  const faults = [...plan.faults.map(describeFault), ...(plan.recipes?.faults.map(describeClientFault) ?? [])];
   terminal.out(`faults:\n${faults.map((fault) => `  ${fault}\n`).join("")}`);
   terminal.out(`the last of ${lines.length} events:\n${lines.slice(-LINES_SHOWN).join("\n")}\n`);
   if (failure !== null) terminal.out(`\n${failure.property}: ${failure.message}\n`);

@@ -15,51 +15,51 @@ const twoTo32 = 4294967296;
 const twoTo21 = 2097152;
 
 /** Where eight bytes are put together or taken apart: a view of its own for each small buffer costs more than the bytes. */
-const eight = new Uint8Array(8);
-const eightView = new DataView(eight.buffer);
+const scratch = new Uint8Array(8);
+const scratchView = new DataView(scratch.buffer);
 
 /** Fills a buffer whose size is known beforehand. */
 export class ByteWriter {
   readonly #bytes: Uint8Array;
-  #at = 0;
+  #offset = 0;
 
   constructor(size: number) {
     this.#bytes = new Uint8Array(size);
   }
 
   /** The place of so many bytes more. */
-  #take(size: number): number {
-    const at = this.#at;
-    this.#at = at + size;
-    if (this.#at > this.#bytes.length)
-      throw new InvariantViolation(`${this.#at} bytes do not fit into a buffer of ${this.#bytes.length}`);
-    return at;
+  #reserve(size: number): number {
+    const offset = this.#offset;
+    this.#offset = offset + size;
+    if (this.#offset > this.#bytes.length)
+      throw new InvariantViolation(`${this.#offset} bytes do not fit into a buffer of ${this.#bytes.length}`);
+    return offset;
   }
 
   u8(value: number): void {
-    this.#bytes[this.#take(1)] = value;
+    this.#bytes[this.#reserve(1)] = value;
   }
 
   u16(value: number): void {
-    const at = this.#take(2);
-    this.#bytes[at] = value;
-    this.#bytes[at + 1] = value >>> 8;
+    const offset = this.#reserve(2);
+    this.#bytes[offset] = value;
+    this.#bytes[offset + 1] = value >>> 8;
   }
 
   u32(value: number): void {
-    this.#word(this.#take(4), value);
+    this.#writeWord(this.#reserve(4), value);
   }
 
   i32(value: number): void {
-    this.#word(this.#take(4), value);
+    this.#writeWord(this.#reserve(4), value);
   }
 
-  #word(at: number, value: number): void {
+  #writeWord(offset: number, value: number): void {
     const bytes = this.#bytes;
-    bytes[at] = value;
-    bytes[at + 1] = value >>> 8;
-    bytes[at + 2] = value >>> 16;
-    bytes[at + 3] = value >>> 24;
+    bytes[offset] = value;
+    bytes[offset + 1] = value >>> 8;
+    bytes[offset + 2] = value >>> 16;
+    bytes[offset + 3] = value >>> 24;
   }
 
   /** A non-negative integer below 2^53 in eight bytes. */
@@ -67,28 +67,28 @@ export class ByteWriter {
     if (!Number.isSafeInteger(value) || value < 0) {
       throw new InvariantViolation(`cannot encode ${value}: not an integer from 0 to 2^53-1`);
     }
-    const at = this.#take(8);
-    this.#word(at, value % twoTo32);
-    this.#word(at + 4, Math.floor(value / twoTo32));
+    const offset = this.#reserve(8);
+    this.#writeWord(offset, value % twoTo32);
+    this.#writeWord(offset + 4, Math.floor(value / twoTo32));
   }
 
   f64(value: number): void {
-    eightView.setFloat64(0, value, true);
-    this.raw(eight);
+    scratchView.setFloat64(0, value, true);
+    this.raw(scratch);
   }
 
   memberId(value: MemberId): void {
-    eightView.setBigUint64(0, value, true);
-    this.raw(eight);
+    scratchView.setBigUint64(0, value, true);
+    this.raw(scratch);
   }
 
   raw(value: Uint8Array): void {
-    this.#bytes.set(value, this.#take(value.length));
+    this.#bytes.set(value, this.#reserve(value.length));
   }
 
   finish(): Uint8Array {
-    if (this.#at !== this.#bytes.length)
-      throw new InvariantViolation(`encoded ${this.#at} bytes into a buffer of ${this.#bytes.length}`);
+    if (this.#offset !== this.#bytes.length)
+      throw new InvariantViolation(`encoded ${this.#offset} bytes into a buffer of ${this.#bytes.length}`);
     return this.#bytes;
   }
 }
@@ -96,83 +96,83 @@ export class ByteWriter {
 /** Walks over received bytes; every method throws `DecodeError` rather than read past the end. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
   }
 
-  get left(): number {
-    return this.#bytes.length - this.#at;
+  get remaining(): number {
+    return this.#bytes.length - this.#offset;
   }
 
-  #take(size: number): number {
-    const at = this.#at;
-    if (at + size > this.#bytes.length) {
-      throw new DecodeError(`${size} bytes expected at offset ${at}, ${this.#bytes.length - at} left`);
+  #consume(size: number): number {
+    const offset = this.#offset;
+    if (offset + size > this.#bytes.length) {
+      throw new DecodeError(`${size} bytes expected at offset ${offset}, ${this.#bytes.length - offset} left`);
     }
-    this.#at = at + size;
-    return at;
+    this.#offset = offset + size;
+    return offset;
   }
 
   u8(): number {
-    return this.#bytes[this.#take(1)] as number;
+    return this.#bytes[this.#consume(1)] as number;
   }
 
   u16(): number {
-    const at = this.#take(2);
-    return (this.#bytes[at] as number) | ((this.#bytes[at + 1] as number) << 8);
+    const offset = this.#consume(2);
+    return (this.#bytes[offset] as number) | ((this.#bytes[offset + 1] as number) << 8);
   }
 
   u32(): number {
-    return this.#word(this.#take(4)) >>> 0;
+    return this.#readWord(this.#consume(4)) >>> 0;
   }
 
   i32(): number {
-    return this.#word(this.#take(4));
+    return this.#readWord(this.#consume(4));
   }
 
   /** Four bytes as a signed number. */
-  #word(at: number): number {
+  #readWord(offset: number): number {
     const bytes = this.#bytes;
-    const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
-    return low | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24);
+    const low = (bytes[offset] as number) | ((bytes[offset + 1] as number) << 8);
+    return low | ((bytes[offset + 2] as number) << 16) | ((bytes[offset + 3] as number) << 24);
   }
 
   /** The next eight bytes, in `eight`. */
-  #takeEight(): void {
-    const at = this.#take(8);
-    for (let byte = 0; byte < 8; byte++) eight[byte] = this.#bytes[at + byte] as number;
+  #readIntoScratch(): void {
+    const offset = this.#consume(8);
+    for (let byte = 0; byte < 8; byte++) scratch[byte] = this.#bytes[offset + byte] as number;
   }
 
   u53(): number {
-    const at = this.#take(8);
-    const high = this.#word(at + 4) >>> 0;
-    if (high >= twoTo21) throw new DecodeError(`number at offset ${at} is 2^53 or more`);
-    return high * twoTo32 + (this.#word(at) >>> 0);
+    const offset = this.#consume(8);
+    const high = this.#readWord(offset + 4) >>> 0;
+    if (high >= twoTo21) throw new DecodeError(`number at offset ${offset} is 2^53 or more`);
+    return high * twoTo32 + (this.#readWord(offset) >>> 0);
   }
 
   /** A finite number. */
   f64(): number {
-    const at = this.#at;
-    this.#takeEight();
-    const value = eightView.getFloat64(0, true);
-    if (!Number.isFinite(value)) throw new DecodeError(`number at offset ${at} is not finite`);
+    const offset = this.#offset;
+    this.#readIntoScratch();
+    const value = scratchView.getFloat64(0, true);
+    if (!Number.isFinite(value)) throw new DecodeError(`number at offset ${offset} is not finite`);
     return value;
   }
 
   memberId(): MemberId {
-    this.#takeEight();
-    return eightView.getBigUint64(0, true);
+    this.#readIntoScratch();
+    return scratchView.getBigUint64(0, true);
   }
 
   /** A view, not a copy. */
   raw(size: number): Uint8Array {
-    const at = this.#take(size);
-    return this.#bytes.subarray(at, at + size);
+    const offset = this.#consume(size);
+    return this.#bytes.subarray(offset, offset + size);
   }
 
   end(): void {
-    if (this.left !== 0) throw new DecodeError(`${this.left} unexpected trailing bytes`);
+    if (this.remaining !== 0) throw new DecodeError(`${this.remaining} unexpected trailing bytes`);
   }
 }

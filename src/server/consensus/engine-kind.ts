@@ -1,5 +1,5 @@
 import type { EngineFactory, Genesis, Position } from "./engine.ts";
-import type { EnginePeek } from "./inspect.ts";
+import type { EngineInspector } from "./inspect.ts";
 import type { Membership } from "./membership.ts";
 
 /**
@@ -15,7 +15,7 @@ export interface EngineKind {
   readonly name: string;
   readonly create: EngineFactory;
   readonly genesis: (membership: Membership, context: Uint8Array) => Genesis;
-  readonly peek: EnginePeek;
+  readonly inspector: EngineInspector;
   readonly acceptedEpochs: AcceptedEpochs;
   /** It can work with `EngineOptions.flexibleQuorum`. */
   readonly flexibleQuorums?: boolean;

@@ -12,7 +12,7 @@ const raft: EngineKind = {
   name: "raft",
   create: (options, start, now) => new Raft(options, start, now),
   genesis: raftGenesis,
-  peek: raftPeek,
+  inspector: raftPeek,
   acceptedEpochs: raftAcceptedEpochs,
 };
 

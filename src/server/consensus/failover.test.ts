@@ -53,16 +53,16 @@ describe("a preferred member that dies whenever it leads", () => {
     it(`is made leader ever more rarely (${name})`, () => {
       const perMember = (id: bigint): { priority: number } => ({ priority: id === 1n ? 1 : 0 });
       const cluster = new Cluster(kind, { seed: 5, voters: [1n, 2n, 3n], reportLinks: true, perMember });
-      let deaths = 0;
+      let crashes = 0;
       while (cluster.time < 200_000) {
         cluster.run(500);
         if (cluster.leader !== 1n) continue;
-        deaths++;
+        crashes++;
         cluster.crash(1n);
         cluster.run(1_000);
         cluster.start(1n);
       }
-      assert.ok(deaths > 1 && deaths <= 12, `it led ${deaths} times in 200 s`);
+      assert.ok(crashes > 1 && crashes <= 12, `it led ${crashes} times in 200 s`);
     });
   }
 });
@@ -101,14 +101,14 @@ describe("who would have to be told much before it led", () => {
       const leader = cluster.elect();
       const bytesPerMs = 32;
       const freeAt = new Map<string, number>();
-      let waits = 0;
+      let delayMs = 0;
       cluster.network.filter = (from, to, _message, { length }) => {
         const link = `${from}>${to}`;
         freeAt.set(link, Math.max(freeAt.get(link) ?? 0, cluster.time) + length / bytesPerMs);
-        waits = (freeAt.get(link) ?? 0) - cluster.time;
+        delayMs = (freeAt.get(link) ?? 0) - cluster.time;
         return true;
       };
-      cluster.network.holdUp = () => waits;
+      cluster.network.extraDelayMs = () => delayMs;
       for (let i = 0; i < 600; i++) {
         cluster.propose(leader, new Uint8Array(900));
         cluster.run(10);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { engines } from "./engines.ts";
 import { Cluster } from "./testing/cluster.ts";
-import { ofType, Solo } from "./testing/raft-harness.ts";
+import { ofType, RaftHarness } from "./testing/raft-harness.ts";
 
 for (const [name, kind] of engines) {
   describe(`round trips of a follower's read (${name})`, () => {
@@ -26,36 +26,36 @@ describe("a read request", () => {
   const senders = { "in another epoch": { epoch: 9 }, untrusted: { untrusted: true }, restarted: { incarnation: 8 } };
   for (const [state, envelope] of Object.entries(senders)) {
     it(`needs a heartbeat round if its sender is ${state}`, () => {
-      const solo = new Solo();
-      solo.settle();
-      const { sent } = solo.receive(2n, { type: "readRequest", token: 1 }, envelope);
+      const harness = new RaftHarness();
+      harness.settle();
+      const { sent } = harness.receive(2n, { type: "readRequest", token: 1 }, envelope);
       assert.deepEqual(new Set(sent.map(({ message }) => message.type)), new Set(["heartbeat"]));
     });
   }
 
   it("waits for the leader's first commit", () => {
-    const solo = new Solo();
-    solo.lead();
-    solo.ack(2n, 1);
-    assert.deepEqual(ofType(solo.receive(2n, { type: "readRequest", token: 1 }).sent, "readResponse"), []);
+    const harness = new RaftHarness();
+    harness.lead();
+    harness.ack(2n, 1);
+    assert.deepEqual(ofType(harness.receive(2n, { type: "readRequest", token: 1 }).sent, "readResponse"), []);
   });
 
   it("does not confirm the leader's own reads, which may be younger", () => {
-    const solo = new Solo();
-    solo.settle();
-    solo.step({ type: "read", id: 1 });
-    const { reads, sent } = solo.receive(2n, { type: "readRequest", token: 1 });
+    const harness = new RaftHarness();
+    harness.settle();
+    harness.step({ type: "read", id: 1 });
+    const { reads, sent } = harness.receive(2n, { type: "readRequest", token: 1 });
     assert.deepEqual([reads.length, ofType(sent, "readResponse").length], [0, 1]);
   });
 });
 
 it("frequent heartbeat responses cause one check for lost entries per interval", () => {
-  const solo = new Solo();
-  solo.settle();
-  solo.propose();
+  const harness = new RaftHarness();
+  harness.settle();
+  harness.propose();
   const response = { type: "heartbeatResponse", session: 1, round: 0, sentAt: 0, promiseMs: 0 } as const;
-  const checks = (): number => ofType(solo.receive(2n, response).sent, "append").length;
+  const checks = (): number => ofType(harness.receive(2n, response).sent, "append").length;
   assert.deepEqual([checks(), checks(), checks()], [1, 0, 0]);
-  solo.tick(100);
+  harness.tick(100);
   assert.equal(checks(), 1);
 });

@@ -1,7 +1,7 @@
 /** What checks and tools read out of an engine's bytes without asking the engine. */
 import type { MemberId } from "../../environment.ts";
 
-export interface PeekedMessage {
+export interface InspectedMessage {
   /** As the protocol calls it. */
   readonly type: string;
   /** The sender's epoch. */
@@ -18,7 +18,7 @@ export interface PeekedMessage {
   readonly promiseMs: number;
 }
 
-export interface PeekedState {
+export interface InspectedState {
   readonly epoch: number;
   /** Whom the member voted for in `epoch`; 0n: nobody. */
   readonly vote: MemberId;
@@ -27,9 +27,9 @@ export interface PeekedState {
 }
 
 /** How to look into the bytes of one protocol. Both give null for bytes that are none of the protocol's. */
-export interface EnginePeek {
+export interface EngineInspector {
   /** @param bytes a message, or its first piece. */
-  readonly message: (bytes: Uint8Array) => PeekedMessage | null;
+  readonly message: (bytes: Uint8Array) => InspectedMessage | null;
   /** @param bytes as in `Write.state`. */
-  readonly state: (bytes: Uint8Array) => PeekedState | null;
+  readonly state: (bytes: Uint8Array) => InspectedState | null;
 }

@@ -15,29 +15,29 @@ import {
   type Membership,
   majority,
   maxMembers,
-  membershipFault,
   quorumReached,
+  validateMembership,
   voteOutcome,
 } from "./membership.ts";
 import { changeMembership, leaveJoint } from "./membership-change.ts";
 
 const ids = fc.uniqueArray(fc.bigInt({ min: 1n, max: 9n }), { maxLength: 7 });
 const voters = fc.uniqueArray(fc.bigInt({ min: 1n, max: 9n }), { minLength: 1, maxLength: 7 });
-const plain = fc.tuple(voters, ids).map(([yes, rest]) =>
+const nonJoint = fc.tuple(voters, ids).map(([voterIds, rest]) =>
   createMembership(
-    yes,
-    rest.filter((id) => !yes.includes(id)),
+    voterIds,
+    rest.filter((id) => !voterIds.includes(id)),
   ),
 );
 const change = fc.record({
   set: fc.uniqueArray(fc.record({ id: fc.bigInt({ min: 1n, max: 9n }), role: fc.constantFrom("voter", "learner") }), {
     maxLength: 5,
-    selector: (wish) => wish.id,
+    selector: (member) => member.id,
   }),
   remove: ids,
 });
-const joint = fc.tuple(plain, change).map(([from, wish]) => {
-  const step = changeMembership(from, wish);
+const joint = fc.tuple(nonJoint, change).map(([from, request]) => {
+  const step = changeMembership(from, request);
   return step.kind === "joint" || step.kind === "simple" ? step.next : from;
 });
 
@@ -114,13 +114,13 @@ describe("quorums", () => {
   // Scenario 23 [etcd-io/raft#372], thesis §4.1 and §4.3.
   it("scenario 23: any quorum of one membership meets any quorum of the one before and after it", () => {
     fc.assert(
-      fc.property(plain, change, (from, wish) => {
-        const step = changeMembership(from, wish);
+      fc.property(nonJoint, change, (from, request) => {
+        const step = changeMembership(from, request);
         if (step.kind !== "simple" && step.kind !== "joint") return;
-        const chain = step.kind === "joint" ? [from, step.next, step.afterwards] : [from, step.next];
-        if (step.kind === "joint") assert.deepEqual(leaveJoint(step.next), step.afterwards);
+        const chain = step.kind === "joint" ? [from, step.next, step.target] : [from, step.next];
+        if (step.kind === "joint") assert.deepEqual(leaveJoint(step.next), step.target);
         for (const [i, membership] of chain.entries()) {
-          assert.equal(membershipFault(membership), null);
+          assert.equal(validateMembership(membership), null);
           const next = chain[i + 1];
           if (next === undefined) continue;
           for (const a of quorums(membership)) {
@@ -162,7 +162,7 @@ describe("changing a membership", () => {
     assert.equal(step.kind, "joint");
     assert.ok(step.kind === "joint");
     assert.deepEqual(step.next, { voters: [1n, 9n], outgoing: [1n, 2n, 3n], learners: [7n], learnersNext: [3n] });
-    assert.deepEqual(step.afterwards, createMembership([1n, 9n], [3n, 7n]));
+    assert.deepEqual(step.target, createMembership([1n, 9n], [3n, 7n]));
     assert.ok(isVoter(step.next, 2n) && isVoter(step.next, 9n) && isMember(step.next, 7n) && !isVoter(step.next, 7n));
   });
 
@@ -176,13 +176,13 @@ describe("changing a membership", () => {
   it("refuses what cannot work, naming the member", () => {
     assert.deepEqual(changeMembership(three, { set: [], remove: [8n] }), { kind: "unknown", member: 8n });
     const none = changeMembership(createMembership([1n]), { set: [], remove: [1n] });
-    assert.ok(none.kind === "invalid" && none.fault.includes("no voter would be left"));
+    assert.ok(none.kind === "invalid" && none.reason.includes("no voter would be left"));
     const twice = changeMembership(three, { set: [{ id: 2n, role: "voter" }], remove: [2n] });
-    assert.ok(twice.kind === "invalid" && twice.fault.includes("member 2 is named twice"));
+    assert.ok(twice.kind === "invalid" && twice.reason.includes("member 2 is named twice"));
     const zero = changeMembership(three, { set: [{ id: 0n, role: "voter" }], remove: [] });
-    assert.ok(zero.kind === "invalid" && zero.fault.includes("member id 0"));
+    assert.ok(zero.kind === "invalid" && zero.reason.includes("member id 0"));
     const again = changeMembership({ ...three, outgoing: [1n] }, { set: [], remove: [2n] });
-    assert.ok(again.kind === "invalid" && again.fault.includes("joint"));
+    assert.ok(again.kind === "invalid" && again.reason.includes("joint"));
   });
 
   it("createMembership throws what is wrong", () => {
@@ -207,10 +207,10 @@ describe("memberships as bytes", () => {
   });
 
   it("name at most 1024 members in a list", () => {
-    const most = createMembership(Array.from({ length: maxMembers }, (_, i) => BigInt(i + 1)));
-    assert.deepEqual(decodeMembership(encodeMembership(most)), most);
-    assert.throws(() => createMembership([...most.voters, 5000n]), /1025 members in one list: the limit is 1024/);
-    const tooMany = encodeMembership({ ...most, voters: [...most.voters, 5000n] });
+    const full = createMembership(Array.from({ length: maxMembers }, (_, i) => BigInt(i + 1)));
+    assert.deepEqual(decodeMembership(encodeMembership(full)), full);
+    assert.throws(() => createMembership([...full.voters, 5000n]), /1025 members in one list: the limit is 1024/);
+    const tooMany = encodeMembership({ ...full, voters: [...full.voters, 5000n] });
     assert.throws(() => decodeMembership(tooMany), DecodeError);
   });
 
@@ -219,7 +219,7 @@ describe("memberships as bytes", () => {
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         try {
           const membership = decodeMembership(bytes);
-          assert.ok(membership === emptyMembership || membershipFault(membership) === null);
+          assert.ok(membership === emptyMembership || validateMembership(membership) === null);
         } catch (error) {
           assert.ok(error instanceof DecodeError);
         }

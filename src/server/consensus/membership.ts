@@ -45,8 +45,8 @@ export function createMembership(voters: Iterable<MemberId>, learners: Iterable<
     learners: [...learners].sort(ascending),
     learnersNext: [],
   };
-  const fault = membershipFault(membership);
-  if (fault !== null) throw new RangeError(fault);
+  const problem = validateMembership(membership);
+  if (problem !== null) throw new RangeError(problem);
   return membership;
 }
 
@@ -142,7 +142,7 @@ function majorityReached(ids: readonly MemberId[], reached: (id: MemberId) => nu
 }
 
 /** What is wrong with a membership that is to take effect, in words, or null. The empty one is faulty. */
-export function membershipFault(membership: Membership): string | null {
+export function validateMembership(membership: Membership): string | null {
   const { voters, outgoing, learners, learnersNext } = membership;
   if (voters.length === 0) return "no voter would be left: name at least one member as voter";
   for (const ids of [voters, outgoing, learners, learnersNext]) {
@@ -214,8 +214,9 @@ export function encodeMembership(membership: Membership): Uint8Array {
 /** @throws DecodeError if the bytes are no membership; the empty one (a member that has not joined yet) is allowed. */
 export function decodeMembership(bytes: Uint8Array): Membership {
   const reader = new ByteReader(bytes);
-  const found = reader.u8();
-  if (found !== version) throw new DecodeError(`membership version ${found} is not supported, expected ${version}`);
+  const actualVersion = reader.u8();
+  if (actualVersion !== version)
+    throw new DecodeError(`membership version ${actualVersion} is not supported, expected ${version}`);
   const counts = [reader.u16(), reader.u16(), reader.u16(), reader.u16()];
   const lists = counts.map((count) => {
     if (count > maxMembers) throw new DecodeError(`${count} members in one list, the limit is ${maxMembers}`);
@@ -225,8 +226,8 @@ export function decodeMembership(bytes: Uint8Array): Membership {
   const [voters = [], outgoing = [], learners = [], learnersNext = []] = lists;
   if (lists.every((ids) => ids.length === 0)) return emptyMembership;
   const membership = { voters, outgoing, learners, learnersNext };
-  const fault = membershipFault(membership);
-  if (fault !== null) throw new DecodeError(fault);
+  const problem = validateMembership(membership);
+  if (problem !== null) throw new DecodeError(problem);
   return membership;
 }
 
@@ -245,5 +246,5 @@ export function decodeMembershipEntry(data: Uint8Array): MembershipEntry {
   const reader = new ByteReader(data);
   const membership = decodeMembership(reader.raw(reader.u32()));
   if (membership.voters.length === 0) throw new DecodeError("a membership entry names no voter");
-  return { membership, context: reader.raw(reader.left) };
+  return { membership, context: reader.raw(reader.remaining) };
 }

@@ -14,7 +14,7 @@ for (const [name, kind] of engines) {
       const cluster = new Cluster(kind, { seed: 1, voters, engine: { commitNoticeMs: DELAY_MS } });
       const leader = cluster.elect();
       const [fast, slow] = voters.filter((id) => id !== leader) as [bigint, bigint];
-      cluster.network.holdUp = (from) => (from === slow ? 30 : 0) + (from === leader ? 0 : networkMs);
+      cluster.network.extraDelayMs = (from) => (from === slow ? 30 : 0) + (from === leader ? 0 : networkMs);
       const commit = (bytes = 1): void => {
         const call = cluster.propose(leader, new Uint8Array(bytes));
         cluster.runUntil(() => cluster.isCommitted(call), 2 * DELAY_MS, "a commit");

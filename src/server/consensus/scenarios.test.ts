@@ -9,7 +9,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { judge, play, rewrite } from "./testing/script/play.ts";
+import { describeFailures, play, rewrite } from "./testing/script/play.ts";
 import { reference } from "./testing/script/reference.ts";
 import { parseScenario } from "./testing/script/scenario-file.ts";
 
@@ -27,12 +27,12 @@ describe("scenarios", () => {
       const scenario = parseScenario(text);
       const played = play(scenario);
       if (record) {
-        const anew = rewrite(scenario, played);
-        if (anew !== text) writeFileSync(new URL(name, folder), anew);
+        const updated = rewrite(scenario, played);
+        if (updated !== text) writeFileSync(new URL(name, folder), updated);
         if (played.failure !== null) throw played.failure.error;
       } else {
-        const complaint = judge(scenario, played);
-        if (complaint !== null) assert.fail(complaint);
+        const failure = describeFailures(scenario, played);
+        if (failure !== null) assert.fail(failure);
       }
     });
   }
@@ -42,9 +42,9 @@ describe("the pages about scenarios", () => {
   it("the language's reference is what the player reads", () => {
     const text = read("README.md");
     const [before = ""] = text.split(/(?<=-->\n)/);
-    const anew = `${before}\n${reference()}\n`;
-    if (record && anew !== text) writeFileSync(new URL("README.md", folder), anew);
-    else assert.equal(text, anew);
+    const expected = `${before}\n${reference()}\n`;
+    if (record && expected !== text) writeFileSync(new URL("README.md", folder), expected);
+    else assert.equal(text, expected);
   });
 
   it("the table of known failures names each script in the rows of its numbers", () => {

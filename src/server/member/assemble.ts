@@ -19,25 +19,25 @@ import { GroupReplica } from "../replica/replica.ts";
 import { COMMAND_FORMAT } from "../state-machine/command.ts";
 import { Keyspace } from "../state-machine/keyspace.ts";
 import { BootstrapId } from "./bootstrap-id.ts";
-import { type EngineChoice, readEngineWord, refuseOtherEngine } from "./choose-engine.ts";
+import { type EngineChoice, parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
 import { encodeDescription } from "./cluster-description.ts";
 import { unlessDiskStaysFull } from "./disk-full-deadline.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 import { type Identity, identify } from "./identify.ts";
-import { Introductions } from "./join-transport.ts";
+import { JoinTransport } from "./join-transport.ts";
 import { GROUP, type MemberOptions } from "./member-options.ts";
 import { defaultTuning, type MemberTuning } from "./member-tuning.ts";
 import { DEFAULT_HISTORY_BUDGET_BYTES, DEFAULT_QUOTA_BYTES } from "./memory-budget.ts";
 import { publish } from "./publish.ts";
-import { askOthers, otherUrls, surveyPeers } from "./query-peers.ts";
+import { otherUrls, queryPeers, surveyPeers } from "./query-peers.ts";
 import { reportUntilRepaired } from "./repair/repair-status.ts";
 import { openRepairable, trackRepairability } from "./repair/repairability.ts";
 import type { RunningServer, StartOptions } from "./server.ts";
-import { handOver, shutDown, stopReplica } from "./shutdown.ts";
+import { shutDown, stopReplica, transferLeadershipIfLeader } from "./shutdown.ts";
 import { unconfirmedLog } from "./unconfirmed-log.ts";
 
 /** What a member is made of beside its options. */
-export interface MemberParts {
+export interface MemberDependencies {
   readonly environment: Environment;
   /** Those that the member may run. */
   readonly engines: Engines;
@@ -70,28 +70,28 @@ export interface RunningMember {
 /** The most clocks may differ in speed: 10 % of the time a lease lasts. */
 const CLOCK_DRIFT = 0.1;
 /** Frames carry snapshot chunks and batches; one request alone may fill a batch. */
-const LEAST_FRAME_BYTES = 16 * 1024 ** 2;
+const MIN_FRAME_LIMIT_BYTES = 16 * 1024 ** 2;
 /** A removed member stays this long, to answer who removed it and to pass on that it is removed. */
-const FAREWELL_MS = 1_000;
+const REMOVAL_GRACE_MS = 1_000;
 
 /** @throws QuorateError naming what is wrong with the options, the data directory or the cluster. */
-export async function assemble(options: MemberOptions, parts: MemberParts): Promise<RunningMember> {
-  const cleanUp: (() => Promise<void>)[] = [];
+export async function assemble(options: MemberOptions, dependencies: MemberDependencies): Promise<RunningMember> {
+  const cleanups: (() => Promise<void>)[] = [];
   try {
-    return await build(options, parts, cleanUp);
+    return await build(options, dependencies, cleanups);
   } catch (error) {
-    for (const undo of cleanUp.reverse()) await undo().catch(() => {});
+    for (const undo of cleanups.reverse()) await undo().catch(() => {});
     throw error;
   }
 }
 
 async function build(
   options: MemberOptions,
-  { environment, engines, openServer, checksum, tuning: tuned = {} }: MemberParts,
-  cleanUp: (() => Promise<void>)[],
+  { environment, engines, openServer, checksum, tuning: overrides = {} }: MemberDependencies,
+  cleanups: (() => Promise<void>)[],
 ): Promise<RunningMember> {
   const { clock, logger } = environment;
-  const tuning = { ...defaultTuning, ...tuned };
+  const tuning = { ...defaultTuning, ...overrides };
   if (options.forceNewCluster === true) await forceNewCluster(options, engines, environment, tuning.segmentBytes);
   const identity = await identify(options, engines, environment);
   const failure = Promise.withResolvers<Error>();
@@ -100,7 +100,7 @@ async function build(
   // The replica exists only after what it is made of; nothing below calls back before it is set.
   let replica: GroupReplica | null = null;
   let isDiskFull = false;
-  const storage = await openFounded(environment, options, identity, tuning, {
+  const storage = await openBootstrappedStorage(environment, options, identity, tuning, {
     durable: (_group, write) => replica?.durable(write),
     synced: (tookMs) => replica?.counters.onSync?.(tookMs),
     full: (isFull) => {
@@ -111,26 +111,26 @@ async function build(
     },
     failed: fail,
   });
-  cleanUp.push(() => storage.close());
+  cleanups.push(() => storage.close());
   const { clusterId, memberId } = storage.identity;
-  const choice = readEngineWord(engines, storage.identity.engine);
+  const choice = parseEngineChoice(engines, storage.identity.engine);
   refuseOtherEngine(options, choice, `${options.dataDir} was created with`);
   const group = storage.group(GROUP);
   const { snapshot } = group.recovered;
   const keyspace = snapshot === null ? new Keyspace() : await loadKeyspace(group, snapshot);
   const bootstrapId = await BootstrapId.load(environment, options.dataDir, keyspace);
-  cleanUp.push(() => bootstrapId.stop());
+  cleanups.push(() => bootstrapId.stop());
 
-  let leaving = false;
+  let isRemoved = false;
   /** The member was removed, for good. Who applied that itself, and who was told so by another, end in the same way. */
-  const leave = (source: string): void => {
-    if (leaving) return;
-    leaving = true;
+  const onRemoved = (source: string): void => {
+    if (isRemoved) return;
+    isRemoved = true;
     const message = `member ${memberId.toString(16)} was removed from the cluster${source}`;
-    logger.warn({}, `${message}: shutting down in ${FAREWELL_MS} ms`);
+    logger.warn({}, `${message}: shutting down in ${REMOVAL_GRACE_MS} ms`);
     const advice = `to rejoin, run quorate member add and start it with an empty data directory instead of ${options.dataDir}`;
     const error = new QuorateError("REMOVED", GrpcStatus.failedPrecondition, `${message}; ${advice}`);
-    clock.after(FAREWELL_MS, () => fail(error));
+    clock.after(REMOVAL_GRACE_MS, () => fail(error));
   };
   const transport = await createTransport({
     environment,
@@ -141,7 +141,7 @@ async function build(
     ...(checksum === undefined ? {} : { checksum }),
     advertisedAddresses: options.initialAdvertisePeerUrls.map(peerAddress),
     otherAddresses: otherUrls(options).map(peerAddress),
-    limits: { maxFrameBytes: Math.max(LEAST_FRAME_BYTES, 4 * (options.maxRequestBytes ?? 0)), ...tuning.links },
+    limits: { maxFrameBytes: Math.max(MIN_FRAME_LIMIT_BYTES, 4 * (options.maxRequestBytes ?? 0)), ...tuning.links },
     describe: () =>
       encodeDescription({
         clusterId,
@@ -160,22 +160,22 @@ async function build(
       frame: (from, _group, kind, payload) => replica?.frame(from, kind, payload),
       linkUp: (peer) => replica?.linkUp(peer),
       linkLost: (peer) => replica?.linkLost(peer),
-      removed: (by) => leave(` (reported by member ${by.toString(16)})`),
+      removed: (by) => onRemoved(` (reported by member ${by.toString(16)})`),
     },
   });
-  cleanUp.push(() => transport.close());
-  const known = [...identity.knownPeers, ...recoveredMembers(keyspace.members, group.recovered.entries)];
-  const introductions = known.some(({ id }) => id === memberId)
+  cleanups.push(() => transport.close());
+  const knownPeers = [...identity.knownPeers, ...recoveredMembers(keyspace.members, group.recovered.entries)];
+  const joinTransport = knownPeers.some(({ id }) => id === memberId)
     ? null
-    : new Introductions({
+    : new JoinTransport({
         transport,
         identity: storage.identity,
         clock,
         logger,
-        ask: () => askOthers(options, environment),
-        isNamed: () => (replica?.keyspace.members.get(memberId) ?? null) !== null,
+        queryPeers: () => queryPeers(options, environment),
+        isInMembership: () => (replica?.keyspace.members.get(memberId) ?? null) !== null,
       });
-  cleanUp.push(async () => introductions?.stop());
+  cleanups.push(async () => joinTransport?.stop());
 
   const settings = engineOptions(options, choice, tuning, memberId, environment);
   const engine = choice.kind.create(settings, group.recovered, clock.now());
@@ -186,7 +186,7 @@ async function build(
     memberId,
     group: GROUP,
     storage: group,
-    transport: introductions ?? transport,
+    transport: joinTransport ?? transport,
     engine,
     keyspace,
     snapshot,
@@ -199,7 +199,7 @@ async function build(
     catchUpBytes: tuning.catchUpBytes,
     snapshotChunkBytes: tuning.snapshotChunkBytes,
     snapshotResendMs: tuning.snapshotResendMs,
-    housekeeping: {
+    compactor: {
       historyBudgetBytes: options.historyBudgetBytes ?? DEFAULT_HISTORY_BUDGET_BYTES,
       autoCompaction: options.autoCompaction ?? { mode: "off" },
       quotaBytes,
@@ -213,24 +213,24 @@ async function build(
     maxPendingBytes: tuning.maxPendingBytes,
     maxBacklogBytes: tuning.maxUncommittedBytes / 8,
     maxStateBytes: tuning.maxStateBytes,
-    knownPeers: known,
+    knownPeers,
     diskBytes: () => storage.bytes,
     events: {
       failed: fail,
-      removed: () => leave(""),
+      removed: () => onRemoved(""),
     },
   });
   replica = running;
   if (isDiskFull) running.diskFull(true);
   const unconfirmedState = unconfirmedLog(running, group, clock);
-  cleanUp.push(() => stopReplica(running, storage));
+  cleanups.push(() => stopReplica(running, storage));
   const attributes = { name: options.name, clientUrls: options.advertiseClientUrls };
   bootstrapId.start({ replica: running, transport, attributes });
   trackRepairability(running, storage);
   const stopReporting = reportUntilRepaired(running, environment, options.dataDir);
-  cleanUp.push(async () => stopReporting());
+  cleanups.push(async () => stopReporting());
   running.start();
-  introductions?.start();
+  joinTransport?.start();
 
   const server = await openServer({
     replica: running,
@@ -253,14 +253,14 @@ async function build(
         : { watchProgressIntervalMs: options.watchProgressIntervalMs }),
     },
   });
-  cleanUp.push(() => server.close());
+  cleanups.push(() => server.close());
   const stopPublishing = publish(running, clock, { ...attributes, bootstrap: bootstrapId.proposal });
 
-  const stop = async (how: StopOptions = {}): Promise<void> => {
+  const stop = async (stopOptions: StopOptions = {}): Promise<void> => {
     stopPublishing();
     stopReporting();
-    if (how.handOver ?? true) await handOver(running, environment);
-    introductions?.stop();
+    if (stopOptions.handOver ?? true) await transferLeadershipIfLeader(running, environment);
+    joinTransport?.stop();
     await bootstrapId.stop();
     await shutDown({ server, replica: running, transport, storage });
   };
@@ -277,17 +277,17 @@ async function build(
 }
 
 /** Opens the data directory; one that was never used gets its first entry before the member takes part in anything. */
-async function openFounded(
+async function openBootstrappedStorage(
   environment: Environment,
   { dataDir: directory, allowOtherFiles = false }: MemberOptions,
   { storage: identity, genesis }: Identity,
   { segmentBytes, segmentReuse }: MemberTuning,
   events: StorageEvents,
 ): Promise<Storage> {
-  const open = (to: StorageEvents): Promise<Storage> =>
+  const open = (listeners: StorageEvents): Promise<Storage> =>
     openRepairable(environment, directory, {
       identity,
-      events: to,
+      events: listeners,
       segmentBytes,
       segmentReuse,
       allowOtherFiles,
@@ -297,11 +297,11 @@ async function openFounded(
   const used = state !== null || snapshot !== null || entries.length > 0 || untrusted;
   if (used || genesis === null) return storage;
   await storage.close();
-  await found(genesis, open, environment.clock, directory);
+  await writeGenesis(genesis, open, environment.clock, directory);
   return await open(events);
 }
 
-async function found(
+async function writeGenesis(
   genesis: Genesis,
   open: (events: StorageEvents) => Promise<Storage>,
   clock: Clock,
@@ -311,8 +311,8 @@ async function found(
   let isFull = false;
   const storage = await open({
     durable: () => written.resolve(),
-    full: (now) => {
-      isFull = now;
+    full: (isFullNow) => {
+      isFull = isFullNow;
     },
     failed: written.reject,
   });

@@ -8,7 +8,7 @@ import type { Environment, Scheduled } from "../../environment.ts";
 import type { PeerTransport } from "../peers/links.ts";
 import { readBootstrapId, writeBootstrapId } from "../persistence/bootstrap-id-file.ts";
 import type { Replica } from "../replica/interface.ts";
-import { type BootstrapProposal, ownCommand } from "../state-machine/command.ts";
+import { type BootstrapProposal, clusterCommand } from "../state-machine/command.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import type { MemberAttributes } from "./publish.ts";
 import { surveyPeers } from "./query-peers.ts";
@@ -109,7 +109,7 @@ export class BootstrapId {
     if (known !== 0n) return this.#adopt(known);
     if (role !== "leader" || peers.some((peer) => peer === undefined || peer.appliedIndex < applied)) return;
     const bootstrap = { ...this.proposal, isLate: true };
-    const command = ownCommand({ type: "memberAttributes", id: replica.memberId, ...attributes, bootstrap });
+    const command = clusterCommand({ type: "memberAttributes", id: replica.memberId, ...attributes, bootstrap });
     await execute(replica, command, { onlyInEpoch: epoch });
   }
 }

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type ClusterDescription, newCluster, refuseBesideOther } from "./bootstrap.ts";
+import { type ClusterDescription, newCluster, refuseIfOtherClusterRuns } from "./bootstrap.ts";
 
 const urls = ["a", "b", "c"].map((host) => `http://${host}:2380`);
 const initial = ["a", "b", "c"].map((name, at) => ({ name, peerUrls: urls.slice(at, at + 1) }));
-const mine = newCluster(initial, "c", urls.slice(2), "mine", "raft");
+const localCluster = newCluster(initial, "c", urls.slice(2), "mine", "raft");
 
 /** Another cluster at the same addresses; who has a name has run. */
-function other(names: readonly string[]): ClusterDescription {
+function otherCluster(names: readonly string[]): ClusterDescription {
   const members = names.map((name, at) => ({
     id: BigInt(at + 1),
     name,
@@ -21,24 +21,24 @@ function other(names: readonly string[]): ClusterDescription {
 test("who would found a cluster beside one that runs is told how to join it", () => {
   const cases: readonly (readonly [ClusterDescription, RegExp])[] = [
     [
-      other(["a", "b"]),
+      otherCluster(["a", "b"]),
       /abc is already running .* no member at http:\/\/c:2380; .* member add c --peer-urls=http:\/\/c:2380/,
     ],
     [
-      other(["a", "b", ""]),
+      otherCluster(["a", "b", ""]),
       /is waiting for the member at http:\/\/c:2380: start it with --initial-cluster-state existing/,
     ],
     [
-      other(["a", "b", "c"]),
+      otherCluster(["a", "b", "c"]),
       /bootstrapped with a different .*--initial-cluster-token or --engine: use the original values \(c at/,
     ],
   ];
-  for (const [found, message] of cases) {
-    assert.throws(() => refuseBesideOther(found, mine), { code: "CONFIG", message });
+  for (const [description, message] of cases) {
+    assert.throws(() => refuseIfOtherClusterRuns(description, localCluster), { code: "CONFIG", message });
   }
 });
 
 test("one that was only started, with wrong flags, keeps nobody from founding the right one", () => {
-  refuseBesideOther(other(["", "", ""]), mine);
-  refuseBesideOther({ ...other(["a", "b", "c"]), clusterId: mine.clusterId }, mine);
+  refuseIfOtherClusterRuns(otherCluster(["", "", ""]), localCluster);
+  refuseIfOtherClusterRuns({ ...otherCluster(["a", "b", "c"]), clusterId: localCluster.clusterId }, localCluster);
 });

@@ -43,7 +43,7 @@ export interface Responder {
   readonly appliedIndex: number;
 }
 
-function config(message: string): QuorateError {
+function configError(message: string): QuorateError {
   return new QuorateError("CONFIG", GrpcStatus.invalidArgument, message);
 }
 
@@ -77,9 +77,9 @@ export function newCluster(
   engine: string,
 ): InitialCluster {
   const members = initial.map(
-    ({ name: itsName, peerUrls }): Member => ({
+    ({ name: memberName, peerUrls }): Member => ({
       id: initialMemberId(peerUrls, token),
-      name: itsName,
+      name: memberName,
       peerUrls,
       clientUrls: [],
       isLearner: false,
@@ -88,17 +88,17 @@ export function newCluster(
   const self = members.find((member) => member.name === name);
   if (self === undefined) {
     const names = members.map((member) => member.name).join(", ");
-    throw config(
+    throw configError(
       `--name ${name} is not in --initial-cluster, which names ${names || "no members"}; add ${name}=${advertised.join(",")}`,
     );
   }
   if (!isSameSet(self.peerUrls, advertised)) {
-    throw config(
+    throw configError(
       `--initial-cluster gives ${name} the peer URLs ${self.peerUrls.join(",")}, but --initial-advertise-peer-urls is ${advertised.join(",")}; they must be equal`,
     );
   }
   const ids = new Set(members.map(({ id }) => id));
-  if (ids.size !== members.length) throw config("two members of --initial-cluster have the same peer URLs");
+  if (ids.size !== members.length) throw configError("two members of --initial-cluster have the same peer URLs");
   // Names and client URLs are published by each member when it has started; until then it counts as not started.
   const unstarted = members.map((member) => ({ ...member, name: "" }));
   return { clusterId: initialClusterId([...ids], engine), self, members: unstarted };
@@ -106,33 +106,33 @@ export function newCluster(
 
 /** Finds this member in a running cluster that it was added to. */
 export function existingCluster(
-  found: ClusterDescription,
+  description: ClusterDescription,
   name: string,
   advertised: readonly string[],
 ): InitialCluster {
-  const self = found.members.find((member) => isSameSet(member.peerUrls, advertised));
+  const self = description.members.find((member) => isSameSet(member.peerUrls, advertised));
   if (self === undefined) {
-    const known = found.members.map(({ peerUrls }) => peerUrls.join(",")).join(" ");
-    throw config(
+    const known = description.members.map(({ peerUrls }) => peerUrls.join(",")).join(" ");
+    throw configError(
       `no member of the cluster has the peer URLs ${advertised.join(",")} (it has ${known}); first run: quorate member add ${name} --peer-urls=${advertised.join(",")}`,
     );
   }
   if (self.name !== "") {
-    throw config(
+    throw configError(
       `member ${self.id.toString(16)} (${self.name}) with these peer URLs has run before, but this data directory is empty: a member that lost its data needs a new ID; run: quorate member remove ${self.id.toString(16)}, then add it again`,
     );
   }
-  return { clusterId: found.clusterId, self, members: found.members };
+  return { clusterId: description.clusterId, self, members: description.members };
 }
 
 /** A member that has run before must not start from nothing as an initial one: it may have voted and acknowledged. */
-export function refuseIfBootstrapped(found: ClusterDescription, cluster: InitialCluster, dataDir: string): void {
-  if (found.clusterId !== cluster.clusterId) return;
-  const known = found.members.find(({ id }) => id === cluster.self.id);
-  const removed = found.removed.includes(cluster.self.id);
+export function refuseIfBootstrapped(description: ClusterDescription, cluster: InitialCluster, dataDir: string): void {
+  if (description.clusterId !== cluster.clusterId) return;
+  const known = description.members.find(({ id }) => id === cluster.self.id);
+  const removed = description.removed.includes(cluster.self.id);
   if (!removed && (known === undefined || known.name === "")) return;
   const id = cluster.self.id.toString(16);
-  throw config(
+  throw configError(
     removed
       ? `member ${id} was removed from this cluster; run quorate member add, then start it with --initial-cluster-state existing`
       : `member ${id} (${cluster.self.name}) has already been bootstrapped, but ${dataDir} is empty: a member that lost its data needs a new ID; run: quorate member remove ${id}, then add it again`,
@@ -143,23 +143,23 @@ export function refuseIfBootstrapped(found: ClusterDescription, cluster: Initial
  * Who founds a cluster beside one that runs gets a data directory that the other's members refuse for ever. A cluster runs
  * once a member of it has published its name: before that, others may have been started with flags that are still wrong.
  */
-export function refuseBesideOther(found: ClusterDescription, { clusterId, self }: InitialCluster): void {
-  if (found.clusterId === clusterId || found.members.every(({ name }) => name === "")) return;
-  const there = found.members.find(({ peerUrls }) => isSameSet(peerUrls, self.peerUrls));
-  const other = `cluster ${found.clusterId.toString(16)} is already running at the --initial-cluster addresses`;
+export function refuseIfOtherClusterRuns(description: ClusterDescription, { clusterId, self }: InitialCluster): void {
+  if (description.clusterId === clusterId || description.members.every(({ name }) => name === "")) return;
+  const existing = description.members.find(({ peerUrls }) => isSameSet(peerUrls, self.peerUrls));
+  const other = `cluster ${description.clusterId.toString(16)} is already running at the --initial-cluster addresses`;
   const urls = self.peerUrls.join(",");
-  if (there === undefined) {
-    throw config(
+  if (existing === undefined) {
+    throw configError(
       `${other} and has no member at ${urls}; to join it run: quorate member add ${self.name} --peer-urls=${urls}, and start this member with --initial-cluster-state existing`,
     );
   }
-  throw config(
-    there.name === ""
+  throw configError(
+    existing.name === ""
       ? `${other} and is waiting for the member at ${urls}: start it with --initial-cluster-state existing`
-      : `${other} and was bootstrapped with a different --initial-cluster, --initial-cluster-token or --engine: use the original values (${there.name} at ${urls} is a member of it)`,
+      : `${other} and was bootstrapped with a different --initial-cluster, --initial-cluster-token or --engine: use the original values (${existing.name} at ${urls} is a member of it)`,
   );
 }
 
 function isSameSet(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((one) => b.includes(one));
+  return a.length === b.length && a.every((item) => b.includes(item));
 }

@@ -19,7 +19,7 @@ const engines = new Map(
 const folder = mkdtempSync(join(tmpdir(), "quorate-engine-"));
 after(() => rmSync(folder, { recursive: true }));
 
-function start(name: string, peerUrl: string, more: Partial<MemberOptions>): Promise<RunningMember> {
+function start(name: string, peerUrl: string, overrides: Partial<MemberOptions>): Promise<RunningMember> {
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const options: MemberOptions = {
     name,
@@ -34,29 +34,29 @@ function start(name: string, peerUrl: string, more: Partial<MemberOptions>): Pro
     heartbeatMs: 20,
     electionMs: 200,
     logger,
-    ...more,
+    ...overrides,
   };
   return assemble(options, { environment: nodeEnvironment({ logger }), engines, openServer: startServer });
 }
 
-async function settled(member: RunningMember): Promise<void> {
+async function waitUntilSettled(member: RunningMember): Promise<void> {
   while (!member.replica.status().engine.settled) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
 test("a cluster keeps the engine it was founded with, and who joins learns it", async () => {
   const [a, b] = [await freeUrl(), await freeUrl()];
-  const founder = await start("a", a, { engine: "other" });
-  assert.equal(founder.clusterId, initialClusterId([founder.memberId], "other"));
-  await founder.stop();
+  const firstMember = await start("a", a, { engine: "other" });
+  assert.equal(firstMember.clusterId, initialClusterId([firstMember.memberId], "other"));
+  await firstMember.stop();
 
   await assert.rejects(start("a", a, { engine: "raft" }), {
     code: "CONFIG",
     message: /^--engine is raft, but .* was created with other: omit --engine, or bootstrap a new cluster$/,
   });
-  const again = await start("a", a, {});
-  assert.equal(again.clusterId, founder.clusterId);
-  await settled(again);
-  await again.replica.changeMembership({ type: "add", peerUrls: [b], learner: true });
+  const restarted = await start("a", a, {});
+  assert.equal(restarted.clusterId, firstMember.clusterId);
+  await waitUntilSettled(restarted);
+  await restarted.replica.changeMembership({ type: "add", peerUrls: [b], learner: true });
 
   const joining: Partial<MemberOptions> = {
     initialClusterState: "existing",
@@ -70,26 +70,26 @@ test("a cluster keeps the engine it was founded with, and who joins learns it", 
     message: "--engine is raft, but the existing cluster runs other: omit --engine, or bootstrap a new cluster",
   });
   const joined = await start("b", b, joining);
-  assert.equal(joined.clusterId, again.clusterId);
+  assert.equal(joined.clusterId, restarted.clusterId);
   await joined.stop({ handOver: false });
-  await again.stop({ handOver: false });
+  await restarted.stop({ handOver: false });
 });
 
 test("a cluster keeps its flexible quorum, and who joins learns it", async () => {
   const [d, e] = [await freeUrl(), await freeUrl()];
-  const founder = await start("d", d, { engine: "paxos", phase2Quorum: 1 });
-  assert.equal(founder.clusterId, initialClusterId([founder.memberId], "paxos/1"));
-  await founder.stop();
+  const firstMember = await start("d", d, { engine: "paxos", phase2Quorum: 1 });
+  assert.equal(firstMember.clusterId, initialClusterId([firstMember.memberId], "paxos/1"));
+  await firstMember.stop();
 
   await assert.rejects(start("d", d, { phase2Quorum: 2 }), {
     code: "CONFIG",
     message:
       /^--phase2-quorum is 2, but .* was created with paxos with 1: omit --phase2-quorum, or bootstrap a new cluster$/,
   });
-  const again = await start("d", d, { engine: "paxos" });
-  assert.equal(again.replica.status().engine.phase2Quorum, 1);
-  await settled(again);
-  await again.replica.changeMembership({ type: "add", peerUrls: [e], learner: true });
+  const restarted = await start("d", d, { engine: "paxos" });
+  assert.equal(restarted.replica.status().engine.phase2Quorum, 1);
+  await waitUntilSettled(restarted);
+  await restarted.replica.changeMembership({ type: "add", peerUrls: [e], learner: true });
 
   const joining: Partial<MemberOptions> = {
     initialClusterState: "existing",
@@ -104,10 +104,10 @@ test("a cluster keeps its flexible quorum, and who joins learns it", async () =>
       "--phase2-quorum is 2, but the existing cluster runs paxos with 1: omit --phase2-quorum, or bootstrap a new cluster",
   });
   const joined = await start("e", e, joining);
-  assert.equal(joined.clusterId, again.clusterId);
+  assert.equal(joined.clusterId, restarted.clusterId);
   assert.equal(joined.replica.status().engine.phase2Quorum, 1);
   await joined.stop({ handOver: false });
-  await again.stop({ handOver: false });
+  await restarted.stop({ handOver: false });
 });
 
 test("a quorum that cannot be is refused by name", async () => {
@@ -122,8 +122,8 @@ test("a quorum that cannot be is refused by name", async () => {
       "--phase2-quorum is 0.5, but --initial-cluster names 1 member: it must be a whole number from 1 to 1",
     ],
   ];
-  for (const [more, message] of refusals) {
-    await assert.rejects(start("f", await freeUrl(), more), { code: "CONFIG", message });
+  for (const [overrides, message] of refusals) {
+    await assert.rejects(start("f", await freeUrl(), overrides), { code: "CONFIG", message });
   }
 });
 

@@ -15,30 +15,30 @@ export interface EngineChoice {
 }
 
 /** What a member was told of it; undefined: nothing. */
-export interface EngineWish {
+export interface RequestedEngine {
   readonly engine?: string | undefined;
   readonly phase2Quorum?: number | undefined;
 }
 
-function config(message: string): QuorateError {
+function configError(message: string): QuorateError {
   return new QuorateError("CONFIG", GrpcStatus.invalidArgument, message);
 }
 
 /** @throws QuorateError CONFIG: there is no such engine. */
-function engineNamed(engines: Engines, name: string): EngineKind {
+function getEngine(engines: Engines, name: string): EngineKind {
   const engine = engines.get(name);
   if (engine !== undefined) return engine;
-  throw config(`unknown engine "${name}"; available engines: ${[...engines.keys()].join(", ")}`);
+  throw configError(`unknown engine "${name}"; available engines: ${[...engines.keys()].join(", ")}`);
 }
 
-export function engineWord({ kind, phase2Quorum }: EngineChoice): string {
+export function formatEngineChoice({ kind, phase2Quorum }: EngineChoice): string {
   return phase2Quorum === null ? kind.name : `${kind.name}/${phase2Quorum}`;
 }
 
 /** @throws QuorateError CONFIG: this program does not know what the word means. */
-export function readEngineWord(engines: Engines, word: string): EngineChoice {
-  const [, name = word, size] = /^([^/]*)\/([1-9]\d{0,3})$/.exec(word) ?? [];
-  const kind = engineNamed(engines, name);
+export function parseEngineChoice(engines: Engines, text: string): EngineChoice {
+  const [, name = text, size] = /^([^/]*)\/([1-9]\d{0,3})$/.exec(text) ?? [];
+  const kind = getEngine(engines, name);
   return { kind, phase2Quorum: size === undefined ? null : Number(size) };
 }
 
@@ -48,19 +48,24 @@ export function readEngineWord(engines: Engines, word: string): EngineChoice {
  * @param voters how many members it begins with.
  * @throws QuorateError CONFIG: there is no such engine, or it does not work like that.
  */
-export function chooseEngine(engines: Engines, wish: EngineWish, fallback: string, voters: number): EngineChoice {
-  const kind = engineNamed(engines, wish.engine ?? fallback);
-  const phase2Quorum = wish.phase2Quorum ?? null;
+export function chooseEngine(
+  engines: Engines,
+  requested: RequestedEngine,
+  fallback: string,
+  voters: number,
+): EngineChoice {
+  const kind = getEngine(engines, requested.engine ?? fallback);
+  const phase2Quorum = requested.phase2Quorum ?? null;
   if (phase2Quorum === null) return { kind, phase2Quorum };
   if (kind.flexibleQuorums !== true) {
-    const able = [...engines.values()].filter(({ flexibleQuorums }) => flexibleQuorums === true);
-    const names = able.map(({ name }) => name).join(" or ") || "an engine with flexible quorums";
-    throw config(
+    const flexibleEngines = [...engines.values()].filter(({ flexibleQuorums }) => flexibleQuorums === true);
+    const names = flexibleEngines.map(({ name }) => name).join(" or ") || "an engine with flexible quorums";
+    throw configError(
       `--phase2-quorum is ${phase2Quorum}, but --engine is ${kind.name}: only ${names} supports a custom commit quorum`,
     );
   }
   if (Number.isInteger(phase2Quorum) && phase2Quorum >= 1 && phase2Quorum <= voters) return { kind, phase2Quorum };
-  throw config(
+  throw configError(
     `--phase2-quorum is ${phase2Quorum}, but --initial-cluster names ${voters} member${voters === 1 ? "" : "s"}: it must be a whole number from 1 to ${voters}`,
   );
 }
@@ -71,14 +76,18 @@ export function chooseEngine(engines: Engines, wish: EngineWish, fallback: strin
  * @param where words that the name of `found` follows.
  * @throws QuorateError CONFIG: what a cluster runs never changes.
  */
-export function refuseOtherEngine({ engine, phase2Quorum }: EngineWish, found: EngineChoice, where: string): void {
-  const { name } = found.kind;
+export function refuseOtherEngine(
+  { engine, phase2Quorum }: RequestedEngine,
+  actual: EngineChoice,
+  source: string,
+): void {
+  const { name } = actual.kind;
   if (engine !== undefined && engine !== name) {
-    throw config(`--engine is ${engine}, but ${where} ${name}: omit --engine, or bootstrap a new cluster`);
+    throw configError(`--engine is ${engine}, but ${source} ${name}: omit --engine, or bootstrap a new cluster`);
   }
-  if (phase2Quorum === undefined || phase2Quorum === found.phase2Quorum) return;
-  const has = found.phase2Quorum === null ? "a majority" : String(found.phase2Quorum);
-  throw config(
-    `--phase2-quorum is ${phase2Quorum}, but ${where} ${name} with ${has}: omit --phase2-quorum, or bootstrap a new cluster`,
+  if (phase2Quorum === undefined || phase2Quorum === actual.phase2Quorum) return;
+  const actualQuorum = actual.phase2Quorum === null ? "a majority" : String(actual.phase2Quorum);
+  throw configError(
+    `--phase2-quorum is ${phase2Quorum}, but ${source} ${name} with ${actualQuorum}: omit --phase2-quorum, or bootstrap a new cluster`,
   );
 }

@@ -8,7 +8,7 @@ import type { Replica } from "../replica/interface.ts";
 
 export class ClusterView {
   readonly #replica: Replica;
-  readonly #stop: () => void;
+  readonly #unsubscribe: () => void;
   readonly #handlers = new Set<() => void>();
   #leader: MemberId = 0n;
   #epoch = 0;
@@ -16,11 +16,11 @@ export class ClusterView {
 
   constructor(replica: Replica) {
     this.#replica = replica;
-    this.#stop = replica.onStatusChange(() => {
-      this.#read();
+    this.#unsubscribe = replica.onStatusChange(() => {
+      this.#refresh();
       for (const handle of this.#handlers) handle();
     });
-    this.#read();
+    this.#refresh();
   }
 
   /** 0n: unknown. */
@@ -64,11 +64,11 @@ export class ClusterView {
   }
 
   close(): void {
-    this.#stop();
+    this.#unsubscribe();
     this.#handlers.clear();
   }
 
-  #read(): void {
+  #refresh(): void {
     const { leader, epoch, membership } = this.#replica.status().engine;
     this.#leader = leader;
     this.#epoch = epoch;

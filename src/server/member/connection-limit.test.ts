@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodeClock } from "../../shared/node/clock.ts";
-import { connectionsFor, descriptorLimit, turnedAway } from "./connection-limit.ts";
+import { createRejectionLogger, descriptorLimit, maxConnectionsPerPort } from "./connection-limit.ts";
 
 test("clients leave descriptors for the log and for the other members", () => {
-  assert.equal(connectionsFor(1, Number.POSITIVE_INFINITY), 10_000);
-  assert.equal(connectionsFor(1, 1_048_576), 10_000);
-  assert.equal(connectionsFor(1, 4096), 3072);
-  assert.equal(connectionsFor(2, 4096), 1536);
-  assert.equal(connectionsFor(1, 256), 128);
-  assert.equal(connectionsFor(1, 100), 16);
-  assert.equal(connectionsFor(0, 4096), 3072);
+  assert.equal(maxConnectionsPerPort(1, Number.POSITIVE_INFINITY), 10_000);
+  assert.equal(maxConnectionsPerPort(1, 1_048_576), 10_000);
+  assert.equal(maxConnectionsPerPort(1, 4096), 3072);
+  assert.equal(maxConnectionsPerPort(2, 4096), 1536);
+  assert.equal(maxConnectionsPerPort(1, 256), 128);
+  assert.equal(maxConnectionsPerPort(1, 100), 16);
+  assert.equal(maxConnectionsPerPort(0, 4096), 3072);
 });
 
 test("the limit of this process is known, or none", () => {
@@ -19,12 +19,12 @@ test("the limit of this process is known, or none", () => {
 
 test("that clients are turned away is said with the first one, then once a minute", () => {
   let now = 0;
-  const said: unknown[] = [];
+  const warnings: unknown[] = [];
   const silent = (): void => undefined;
-  const logger = { debug: silent, info: silent, error: silent, warn: (fields: unknown) => void said.push(fields) };
-  const one = turnedAway({ clock: { ...nodeClock, now: () => now }, logger }, 768);
+  const logger = { debug: silent, info: silent, error: silent, warn: (fields: unknown) => void warnings.push(fields) };
+  const one = createRejectionLogger({ clock: { ...nodeClock, now: () => now }, logger }, 768);
   for (now = 0; now <= 60_000; now += 20_000) one();
-  assert.deepEqual(said, [
+  assert.deepEqual(warnings, [
     { connections: 768, turnedAway: 1 },
     { connections: 768, turnedAway: 4 },
   ]);

@@ -4,27 +4,30 @@ import type { Environment } from "../../environment.ts";
 import { onceAMinute } from "../../shared/node/throttle.ts";
 
 /** Of one port, however many descriptors there are. */
-const MOST_CONNECTIONS = 10_000;
-const LEAST_CONNECTIONS = 16;
+const MAX_CONNECTIONS = 10_000;
+const MIN_CONNECTIONS = 16;
 /**
  * Descriptors that clients never get, or a quarter of all, if that is more: a log that cannot open its next file ends the
  * member, and one whose links broke could not make new ones.
  */
-const KEPT_DESCRIPTORS = 128;
+const RESERVED_DESCRIPTORS = 128;
 
 /** @param descriptors that the process may have open at once; Infinity: not known */
-export function connectionsFor(ports: number, descriptors: number): number {
-  const free = descriptors - Math.max(KEPT_DESCRIPTORS, descriptors / 4);
-  const each = Number.isFinite(descriptors) ? Math.floor(free / Math.max(1, ports)) : MOST_CONNECTIONS;
-  return Math.min(MOST_CONNECTIONS, Math.max(LEAST_CONNECTIONS, each));
+export function maxConnectionsPerPort(ports: number, descriptors: number): number {
+  const free = descriptors - Math.max(RESERVED_DESCRIPTORS, descriptors / 4);
+  const perPort = Number.isFinite(descriptors) ? Math.floor(free / Math.max(1, ports)) : MAX_CONNECTIONS;
+  return Math.min(MAX_CONNECTIONS, Math.max(MIN_CONNECTIONS, perPort));
 }
 
 /** Says in the log that clients are turned away: with the first one, then once a minute at most. */
-export function turnedAway({ clock, logger }: Pick<Environment, "clock" | "logger">, connections: number): () => void {
+export function createRejectionLogger(
+  { clock, logger }: Pick<Environment, "clock" | "logger">,
+  connections: number,
+): () => void {
   return onceAMinute(clock, (count) => {
-    const why = `rejecting new clients: a listener reached its limit of ${connections} connections`;
+    const reason = `rejecting new clients: a listener reached its limit of ${connections} connections`;
     const advice = "check for clients that leak connections, or raise the open file limit (ulimit -n)";
-    logger.warn({ connections, turnedAway: count }, `${why}; ${advice}`);
+    logger.warn({ connections, turnedAway: count }, `${reason}; ${advice}`);
   });
 }
 

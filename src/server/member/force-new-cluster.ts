@@ -6,7 +6,7 @@ import type { Engines } from "../consensus/engines.ts";
 import { writeBootstrapId } from "../persistence/bootstrap-id-file.ts";
 import { readIdentityFile } from "../persistence/identity.ts";
 import type { Storage } from "../persistence/storage.ts";
-import { readEngineWord, refuseOtherEngine } from "./choose-engine.ts";
+import { parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
 import { GROUP, type MemberOptions } from "./member-options.ts";
 import { replayLog } from "./read-data-directory.ts";
 import { type Seed, seedStorage, soleMemberState } from "./seed-storage.ts";
@@ -38,7 +38,7 @@ async function plan(
   { clock, logger, random }: Environment,
 ): Promise<Seed | null> {
   const { memberId, engine } = storage.identity;
-  const choice = readEngineWord(engines, engine);
+  const choice = parseEngineChoice(engines, engine);
   refuseOtherEngine(options, choice, `${options.dataDir} was created with`);
   const group = storage.group(GROUP);
   const { state, snapshot, entries } = group.recovered;
@@ -57,7 +57,7 @@ async function plan(
     .list()
     .map(({ id }) => id)
     .filter((id) => id !== memberId);
-  const savedEpoch = state === null ? 0 : (choice.kind.peek.state(state)?.epoch ?? 0);
+  const savedEpoch = state === null ? 0 : (choice.kind.inspector.state(state)?.epoch ?? 0);
   // A lower saved epoch means that an earlier attempt crashed after its snapshot.
   if (others.length === 0 && skipped === 0 && savedEpoch >= last.epoch) return null;
 

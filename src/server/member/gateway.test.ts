@@ -5,12 +5,17 @@ import { encodeCommand } from "../state-machine/command.ts";
 import { startServer } from "./server.ts";
 import { type Harness, withServer } from "./testing/harness.ts";
 
-interface Said {
+interface HttpResult {
   readonly status: number;
   readonly body: string;
 }
 
-async function post({ address }: Pick<Harness, "address">, path: string, body: string, headers = {}): Promise<Said> {
+async function post(
+  { address }: Pick<Harness, "address">,
+  path: string,
+  body: string,
+  headers = {},
+): Promise<HttpResult> {
   const response = await fetch(`http://${address.host}:${address.port}${path}`, { method: "POST", body, headers });
   return { status: response.status, body: await response.text() };
 }
@@ -65,10 +70,10 @@ test("a port for looking takes no calls", async () => {
 test("answers that take long are made in turn, so that others are heard in between", async () => {
   await withServer(async (harness) => {
     const { replica, clock } = harness;
-    const { promise: allAsked, resolve } = Promise.withResolvers<void>();
-    const asked: (() => void)[] = [];
+    const { promise: allReceived, resolve } = Promise.withResolvers<void>();
+    const pendingReads: (() => void)[] = [];
     replica.linearize = (done) => {
-      if (asked.push(() => done(null)) === 10) resolve();
+      if (pendingReads.push(() => done(null)) === 10) resolve();
     };
     let made = 0;
     const range = replica.keyspace.range.bind(replica.keyspace);
@@ -78,11 +83,11 @@ test("answers that take long are made in turn, so that others are heard in betwe
       return range(request);
     };
     const body = JSON.stringify({ key: "YQ==", range_end: "Yg==" });
-    const answers = Array.from({ length: 10 }, () => post(harness, "/v3/kv/range", body));
-    await allAsked;
-    for (const answer of asked) answer();
+    const responses = Array.from({ length: 10 }, () => post(harness, "/v3/kv/range", body));
+    await allReceived;
+    for (const finishRead of pendingReads) finishRead();
     assert.equal(made, 2);
-    for (const { status } of await Promise.all(answers)) assert.equal(status, 200);
+    for (const { status } of await Promise.all(responses)) assert.equal(status, 200);
     assert.equal(made, 10);
   });
 });
@@ -92,7 +97,7 @@ test("requests that were sent one behind the other all end with their connection
     const request = (path: string, body: string): string =>
       `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
     for (const id of [1n, 2n]) replica.apply(encodeCommand({ type: "leaseGrant", id, ttl: 60 }));
-    const stands = (lease: bigint): boolean => [...replica.keyspace.leases.keys(lease)].length > 0;
+    const hasWaiterKey = (lease: bigint): boolean => [...replica.keyspace.leases.keys(lease)].length > 0;
     const until = async (condition: () => boolean): Promise<void> => {
       while (!condition()) await new Promise((resolve) => setImmediate(resolve));
     };
@@ -102,9 +107,9 @@ test("requests that were sent one behind the other all end with their connection
     client.write(
       request("/v3/lock/lock", '{"name":"YQ==","lease":"1"}') + request("/v3/lock/lock", '{"name":"YQ==","lease":"2"}'),
     );
-    await until(() => stands(1n) && stands(2n));
+    await until(() => hasWaiterKey(1n) && hasWaiterKey(2n));
     client.destroy();
-    await until(() => !stands(1n) && !stands(2n));
+    await until(() => !hasWaiterKey(1n) && !hasWaiterKey(2n));
 
     const watches = replica.watches.size;
     const watching = connect(address.port, address.host);

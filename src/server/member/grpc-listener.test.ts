@@ -9,32 +9,32 @@ import { nodeClock } from "../../shared/node/clock.ts";
 import {
   type BidiCall,
   type Call,
-  type FrontDoor,
+  createGrpcListener,
+  type GrpcListener,
   type Method,
-  openFrontDoor,
   type StreamCall,
 } from "./grpc-listener.ts";
 import { listen } from "./shared-port.ts";
 
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 const MAX_RECEIVE = 3 << 20;
 const asBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes);
 const asIs = (bytes: Buffer): Buffer => bytes;
 
-interface Failed {
+interface CallFailure {
   readonly code: number;
   readonly details: string;
 }
 
 /** A door on a port of its own, and a client of another make. */
-class Scene {
-  readonly door: FrontDoor;
+class Fixture {
+  readonly listener: GrpcListener;
   readonly client: Client;
   readonly port: number;
   readonly sockets: Socket[];
 
-  constructor(door: FrontDoor, port: number, sockets: Socket[]) {
-    this.door = door;
+  constructor(listener: GrpcListener, port: number, sockets: Socket[]) {
+    this.listener = listener;
     this.port = port;
     this.sockets = sockets;
     this.client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
@@ -43,26 +43,26 @@ class Scene {
     });
   }
 
-  ask(path: string, request: Uint8Array, options: { deadlineMs?: number } = {}): Promise<Uint8Array | Failed> {
+  call(path: string, request: Uint8Array, options: { deadlineMs?: number } = {}): Promise<Uint8Array | CallFailure> {
     const { deadlineMs } = options;
     return new Promise((resolve) => {
       // Only the server enforces it: a client-side deadline could expire before the request is sent.
       const metadata = new Metadata();
       if (deadlineMs !== undefined) metadata.set("grpc-timeout", `${deadlineMs}m`);
       this.client.makeUnaryRequest(path, asBuffer, asIs, request, metadata, (error, response) => {
-        if (error === null) resolve(response ?? NOTHING);
+        if (error === null) resolve(response ?? NO_BYTES);
         else resolve({ code: error.code, details: error.details });
       });
     });
   }
 }
 
-async function withDoor(
+async function withListener(
   methods: readonly Method[],
-  run: (scene: Scene) => Promise<void>,
+  run: (fixture: Fixture) => Promise<void>,
   maxUnreadBytes = 64 << 20,
 ): Promise<void> {
-  const door = openFrontDoor({
+  const listener = createGrpcListener({
     clock: nodeClock,
     methods,
     maxReceiveBytes: MAX_RECEIVE,
@@ -74,37 +74,37 @@ async function withDoor(
   const sockets: Socket[] = [];
   const http2 = (socket: Socket): void => {
     sockets.push(socket);
-    door.accept(socket);
+    listener.accept(socket);
   };
   const port = await listen(
     { host: "127.0.0.1", port: 0 },
     { http2, http1: (socket) => socket.destroy(), maxConnections: 100 },
   );
-  const scene = new Scene(door, port.address.port, sockets);
+  const fixture = new Fixture(listener, port.address.port, sockets);
   try {
-    await run(scene);
+    await run(fixture);
   } finally {
-    scene.client.close();
-    await Promise.all([port.close(), door.close(0)]);
+    fixture.client.close();
+    await Promise.all([port.close(), listener.close(0)]);
   }
 }
 
-const echo: Method = { kind: "unary", path: "/t.T/Echo", handle: (request, _call, answer) => answer(null, request) };
+const echo: Method = { kind: "unary", path: "/t.T/Echo", handle: (request, _call, respond) => respond(null, request) };
 
-function bytesLike(length: number): Uint8Array {
+function patternBytes(length: number): Uint8Array {
   return Uint8Array.from({ length }, (_, n) => n % 251);
 }
 
 test("messages of any size come and go whole", async () => {
-  await withDoor([echo], async (scene) => {
+  await withListener([echo], async (fixture) => {
     for (const length of [0, 1, 100, 16_379, 16_380, 70_000, 1_000_000, MAX_RECEIVE]) {
-      const request = bytesLike(length);
-      assert.deepEqual(Uint8Array.from((await scene.ask("/t.T/Echo", request)) as Uint8Array), request);
+      const request = patternBytes(length);
+      assert.deepEqual(Uint8Array.from((await fixture.call("/t.T/Echo", request)) as Uint8Array), request);
     }
-    const many = Array.from({ length: 200 }, (_, n) => bytesLike(n * 50));
-    const answers = await Promise.all(many.map((request) => scene.ask("/t.T/Echo", request)));
+    const many = Array.from({ length: 200 }, (_, n) => patternBytes(n * 50));
+    const responses = await Promise.all(many.map((request) => fixture.call("/t.T/Echo", request)));
     assert.deepEqual(
-      answers.map((answer) => Uint8Array.from(answer as Uint8Array)),
+      responses.map((response) => Uint8Array.from(response as Uint8Array)),
       many,
     );
   });
@@ -113,10 +113,10 @@ test("messages of any size come and go whole", async () => {
 test("requests above the limit never reach a service", async () => {
   let reached = 0;
   const method: Method = { kind: "unary", path: "/t.T/Count", handle: () => (reached += 1) };
-  await withDoor([method], async (scene) => {
-    const answer = (await scene.ask("/t.T/Count", new Uint8Array(MAX_RECEIVE + 1))) as Failed;
-    assert.equal(answer.code, GrpcStatus.resourceExhausted);
-    assert.match(answer.details, new RegExp(`received message larger than max \\(${MAX_RECEIVE + 1} vs`));
+  await withListener([method], async (fixture) => {
+    const response = (await fixture.call("/t.T/Count", new Uint8Array(MAX_RECEIVE + 1))) as CallFailure;
+    assert.equal(response.code, GrpcStatus.resourceExhausted);
+    assert.match(response.details, new RegExp(`received message larger than max \\(${MAX_RECEIVE + 1} vs`));
     assert.equal(reached, 0);
   });
 });
@@ -126,11 +126,11 @@ test("errors keep their code and text", async () => {
   const method: Method = {
     kind: "unary",
     path: "/t.T/Fail",
-    handle: (_request, _call, answer) => answer(new QuorateError("GONE", GrpcStatus.outOfRange, text), NOTHING),
+    handle: (_request, _call, respond) => respond(new QuorateError("GONE", GrpcStatus.outOfRange, text), NO_BYTES),
   };
-  await withDoor([method], async (scene) => {
-    assert.deepEqual(await scene.ask("/t.T/Fail", NOTHING), { code: GrpcStatus.outOfRange, details: text });
-    const unknown = (await scene.ask("/t.T/NoSuchMethod", NOTHING)) as Failed;
+  await withListener([method], async (fixture) => {
+    assert.deepEqual(await fixture.call("/t.T/Fail", NO_BYTES), { code: GrpcStatus.outOfRange, details: text });
+    const unknown = (await fixture.call("/t.T/NoSuchMethod", NO_BYTES)) as CallFailure;
     assert.equal(unknown.code, GrpcStatus.unimplemented);
     assert.match(unknown.details, /NoSuchMethod/);
   });
@@ -138,82 +138,88 @@ test("errors keep their code and text", async () => {
 
 test("a call is over once: when it was answered, given up, out of time, or its connection is gone", async () => {
   const calls: Call[] = [];
-  const over: string[] = [];
+  const ended: string[] = [];
   let arrived = Promise.withResolvers<void>();
-  let told = Promise.withResolvers<void>();
+  let notified = Promise.withResolvers<void>();
   const method: Method = {
     kind: "unary",
     path: "/t.T/Hold",
-    handle: (request, call, answer) => {
+    handle: (request, call, respond) => {
       const name = Buffer.from(request).toString();
       calls.push(call);
       call.onCancel(() => {
-        over.push(name);
-        told.resolve();
+        ended.push(name);
+        notified.resolve();
       });
       arrived.resolve();
-      if (name === "answered") answer(null, request);
+      if (name === "answered") respond(null, request);
     },
   };
-  await withDoor([method], async (scene) => {
+  await withListener([method], async (fixture) => {
     const next = async (name: string, end: (result: Promise<unknown>) => void): Promise<void> => {
       arrived = Promise.withResolvers();
-      told = Promise.withResolvers();
-      end(scene.ask("/t.T/Hold", Buffer.from(name), name === "late" ? { deadlineMs: 50 } : {}));
+      notified = Promise.withResolvers();
+      end(fixture.call("/t.T/Hold", Buffer.from(name), name === "late" ? { deadlineMs: 50 } : {}));
       await arrived.promise;
-      if (name === "lost") for (const socket of scene.sockets) socket.destroy();
-      await told.promise;
+      if (name === "lost") for (const socket of fixture.sockets) socket.destroy();
+      await notified.promise;
     };
     await next("answered", (result) => void result);
     await next("late", (result) => void result);
-    const given = scene.client.makeUnaryRequest("/t.T/Hold", asBuffer, asIs, Buffer.from("given up"), () => undefined);
+    const cancelledCall = fixture.client.makeUnaryRequest(
+      "/t.T/Hold",
+      asBuffer,
+      asIs,
+      Buffer.from("given up"),
+      () => undefined,
+    );
     arrived = Promise.withResolvers();
-    told = Promise.withResolvers();
+    notified = Promise.withResolvers();
     await arrived.promise;
-    given.cancel();
-    await told.promise;
+    cancelledCall.cancel();
+    await notified.promise;
     await next("lost", (result) => void result);
-    assert.deepEqual(over, ["answered", "late", "given up", "lost"]);
+    assert.deepEqual(ended, ["answered", "late", "given up", "lost"]);
     assert.ok(calls.every(({ cancelled }) => cancelled));
-    let atOnce = false;
+    let calledImmediately = false;
     calls[0]?.onCancel(() => {
-      atOnce = true;
+      calledImmediately = true;
     });
-    assert.equal(atOnce, true);
+    assert.equal(calledImmediately, true);
   });
 });
 
 test("a stream of answers waits for its reader, loses nothing, and ends when all is out", async () => {
-  const message = bytesLike(50_000);
-  let longest = 0;
+  const message = patternBytes(50_000);
+  let maxBurst = 0;
   const method: Method = {
     kind: "serverStream",
     path: "/t.T/Many",
     handle: (request, call: StreamCall) => {
       let left = Number(Buffer.from(request).toString());
-      const go = (): void => {
-        let row = 0;
+      const writeMore = (): void => {
+        let burst = 0;
         while (left > 0 && call.writable) {
           call.write(message);
           left -= 1;
-          row += 1;
+          burst += 1;
         }
-        longest = Math.max(longest, row);
+        maxBurst = Math.max(maxBurst, burst);
         if (left === 0) call.end();
       };
-      call.onDrain(go);
-      go();
+      call.onDrain(writeMore);
+      writeMore();
     },
   };
-  await withDoor([method], async (scene) => {
-    const call = scene.client.makeServerStreamRequest("/t.T/Many", asBuffer, asIs, Buffer.from("400"));
+  await withListener([method], async (fixture) => {
+    const call = fixture.client.makeServerStreamRequest("/t.T/Many", asBuffer, asIs, Buffer.from("400"));
     let seen = 0;
-    for await (const one of call) {
-      assert.deepEqual((one as Buffer).length, message.length);
+    for await (const received of call) {
+      assert.deepEqual((received as Buffer).length, message.length);
       seen += 1;
     }
     assert.equal(seen, 400);
-    assert.ok(longest <= 60, `${longest} messages were written in a row`);
+    assert.ok(maxBurst <= 60, `${maxBurst} messages were written in a row`);
   });
 });
 
@@ -232,12 +238,12 @@ test("messages come in order each way; what was sent before the end comes before
       call.onEnd(() => call.end(new QuorateError("END", GrpcStatus.aborted, "that was all")));
     },
   };
-  await withDoor([method], async (scene) => {
-    const call = scene.client.makeBidiStreamRequest("/t.T/Bidi", asBuffer, asIs);
+  await withListener([method], async (fixture) => {
+    const call = fixture.client.makeBidiStreamRequest("/t.T/Bidi", asBuffer, asIs);
     const seen: string[] = [];
     call.on("data", (bytes: Buffer) => seen.push(bytes.toString()));
     const sent = Array.from({ length: 2_000 }, (_, n) => `${n}${"x".repeat(n % 300)}`);
-    for (const one of sent) call.write(Buffer.from(one));
+    for (const message of sent) call.write(Buffer.from(message));
     call.end();
     const [error] = (await once(call, "error")) as [ServiceError];
     assert.deepEqual([error.code, error.details], [GrpcStatus.aborted, "that was all"]);
@@ -251,18 +257,18 @@ test("a door that closes lets calls finish", async () => {
   const method: Method = {
     kind: "unary",
     path: "/t.T/Hold",
-    handle: (request, _call, answer) => {
-      finish = () => answer(null, request);
+    handle: (request, _call, respond) => {
+      finish = () => respond(null, request);
       arrived.resolve();
     },
   };
-  await withDoor([method], async (scene) => {
-    const answer = scene.ask("/t.T/Hold", Buffer.from("kept"));
+  await withListener([method], async (fixture) => {
+    const response = fixture.call("/t.T/Hold", Buffer.from("kept"));
     await arrived.promise;
-    const closed = scene.door.close(20_000);
+    const closed = fixture.listener.close(20_000);
     setTimeout(() => finish(), 50);
-    assert.equal(Buffer.from((await answer) as Uint8Array).toString(), "kept");
-    scene.client.close();
+    assert.equal(Buffer.from((await response) as Uint8Array).toString(), "kept");
+    fixture.client.close();
     await closed;
   });
 });
@@ -271,14 +277,14 @@ test("a client that asks and never reads is refused more than it has room for; o
   const large: Method = {
     kind: "unary",
     path: "/t.T/Large",
-    handle: (_request, _call, answer) => answer(null, new Uint8Array(1 << 20)),
+    handle: (_request, _call, respond) => respond(null, new Uint8Array(1 << 20)),
   };
-  const run = async (scene: Scene): Promise<void> => {
+  const run = async (fixture: Fixture): Promise<void> => {
     const open = async () => {
-      const session = connectHttp2(`http://127.0.0.1:${scene.port}`);
+      const session = connectHttp2(`http://127.0.0.1:${fixture.port}`);
       session.on("error", () => undefined);
       await once(session, "connect");
-      const ask = () => {
+      const sendRequest = () => {
         const stream = session.request({
           ":method": "POST",
           ":path": "/t.T/Large",
@@ -289,11 +295,11 @@ test("a client that asks and never reads is refused more than it has room for; o
         stream.end(new Uint8Array(5));
         return stream;
       };
-      return { session, ask };
+      return { session, sendRequest };
     };
     const reader = await open();
     for (let n = 0; n < 8; n++) {
-      const stream = reader.ask();
+      const stream = reader.sendRequest();
       let bytes = 0;
       stream.on("data", (chunk: Buffer) => {
         bytes += chunk.length;
@@ -301,12 +307,12 @@ test("a client that asks and never reads is refused more than it has room for; o
       await once(stream, "end");
       assert.equal(bytes, (1 << 20) + 5);
     }
-    const idler = await open();
-    const heads = Array.from({ length: 8 }, () => once(idler.ask(), "response"));
+    const nonReader = await open();
+    const heads = Array.from({ length: 8 }, () => once(nonReader.sendRequest(), "response"));
     const statuses = (await Promise.all(heads)).map(([head]: { "grpc-status"?: string }[]) => head?.["grpc-status"]);
     assert.deepEqual(statuses, [...Array(4).fill(undefined), ...Array(4).fill("14")]);
-    idler.session.destroy();
+    nonReader.session.destroy();
     reader.session.close();
   };
-  await withDoor([large], run, 4 << 20);
+  await withListener([large], run, 4 << 20);
 });

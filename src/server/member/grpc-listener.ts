@@ -8,14 +8,14 @@ import type { Socket } from "node:net";
 import type { Clock } from "../../environment.ts";
 import type { Method } from "../../shared/grpc/call.ts";
 import type { HttpHandler } from "../../shared/grpc/http-exchange.ts";
-import { GrpcDoor } from "../../shared/grpc/server.ts";
+import { GrpcServer } from "../../shared/grpc/server.ts";
 import { gunzip } from "../../shared/node/gunzip.ts";
 import { connectionOver } from "../../shared/node/network.ts";
 import { peerOf } from "./socket-peer.ts";
 
-export type { Answer, BidiCall, Call, CallPeer, Method, StreamCall } from "../../shared/grpc/call.ts";
+export type { BidiCall, Call, CallPeer, Method, Respond, StreamCall } from "../../shared/grpc/call.ts";
 
-export interface FrontDoorOptions {
+export interface GrpcListenerOptions {
   readonly clock: Clock;
   readonly methods: readonly Method[];
   /** Serves the HTTP/2 requests that are not gRPC calls. */
@@ -33,16 +33,16 @@ export interface FrontDoorOptions {
   readonly minPingIntervalMs?: number;
 }
 
-export interface FrontDoor {
+export interface GrpcListener {
   /** Takes a connection whose client speaks HTTP/2. Nothing of it has been read, or it was put back. */
   accept(socket: Socket): void;
   /** Tells clients to go, lets calls finish for up to `drainMs`, then cuts what is left. */
   close(drainMs: number): Promise<void>;
 }
 
-export function openFrontDoor(options: FrontDoorOptions): FrontDoor {
+export function createGrpcListener(options: GrpcListenerOptions): GrpcListener {
   const { clock, methods, http, maxReceiveBytes, maxConcurrentCalls, ...limits } = options;
-  const door = new GrpcDoor({
+  const server = new GrpcServer({
     clock,
     methods,
     http,
@@ -51,7 +51,7 @@ export function openFrontDoor(options: FrontDoorOptions): FrontDoor {
     limits: { ...limits, maxConcurrentStreams: maxConcurrentCalls },
   });
   return {
-    accept: (socket) => door.accept(connectionOver(socket), peerOf(socket)),
-    close: (drainMs) => door.close(drainMs),
+    accept: (socket) => server.accept(connectionOver(socket), peerOf(socket)),
+    close: (drainMs) => server.close(drainMs),
   };
 }

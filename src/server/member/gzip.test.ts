@@ -1,21 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { type HandClient, prefixed, requestFields } from "../../shared/grpc/testing/raw-client.ts";
-import { TestDoor } from "../../shared/grpc/testing/test-server.ts";
+import { prefixed, type RawClient, requestFields } from "../../shared/grpc/testing/raw-client.ts";
+import { TestServer } from "../../shared/grpc/testing/test-server.ts";
 import { gunzip } from "../../shared/node/gunzip.ts";
 
 const LIMIT = 1_000;
 const zipped = (text: string): Uint8Array => prefixed(gzipSync(text), 1);
 
-function open(server: TestDoor, method: string, encoding = "gzip"): HandClient {
+function open(server: TestServer, method: string, encoding = "gzip"): RawClient {
   const client = server.connect();
   client.send(client.script.headers(1, requestFields(`/t.T/${method}`, [["grpc-encoding", encoding]])));
   return client;
 }
 
 test("the size limit applies to the decompressed message, and invalid data fails only its call", () => {
-  const server = new TestDoor({}, LIMIT, { gunzip });
+  const server = new TestServer({}, LIMIT, { gunzip });
   const full = "x".repeat(LIMIT);
   const cases = [
     [zipped(full), 0, [full]],
@@ -30,17 +30,17 @@ test("the size limit applies to the decompressed message, and invalid data fails
   for (const [body, status, texts] of cases) {
     const client = open(server, "Echo");
     client.send(client.script.data(1, body.subarray(0, 7), false), client.script.data(1, body.subarray(7), true));
-    server.clock.turn();
-    assert.deepEqual([client.answer(1).status, client.answer(1).texts, client.goodbyes], [status, texts, []]);
+    server.clock.runImmediates();
+    assert.deepEqual([client.response(1).status, client.response(1).texts, client.goAways], [status, texts, []]);
   }
   const client = open(server, "Echo", "snappy");
   client.send(client.script.data(1, zipped("a"), true));
-  assert.equal(client.answer(1).headers[0]?.get("grpc-accept-encoding"), "identity,gzip");
+  assert.equal(client.response(1).headers[0]?.get("grpc-accept-encoding"), "identity,gzip");
 });
 
 test("a paused stream inflates nothing, then delivers its messages and its end in order", () => {
   let inflated = 0;
-  const server = new TestDoor({}, LIMIT, {
+  const server = new TestServer({}, LIMIT, {
     gunzip: (bytes, limit) => {
       inflated += 1;
       return gunzip(bytes, limit);
@@ -50,9 +50,9 @@ test("a paused stream inflates nothing, then delivers its messages and its end i
   const bidi = server.bidis[0] ?? assert.fail();
   bidi.call.pause();
   client.send(client.script.data(1, Buffer.concat([zipped("a"), prefixed("b"), zipped("c")]), true));
-  server.clock.turn();
+  server.clock.runImmediates();
   assert.deepEqual([inflated, bidi.isEnded], [0, false]);
   bidi.call.resume();
-  server.clock.turn();
+  server.clock.runImmediates();
   assert.deepEqual([bidi.messages, bidi.isEnded], [["a", "b", "c"], true]);
 });

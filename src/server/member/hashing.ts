@@ -11,7 +11,7 @@ import type { Call } from "./grpc-listener.ts";
 /** What etcd reports for an empty store. The CRC of no records is 0, which protobuf and JSON responses would omit. */
 const EMPTY_HASH = 1_084_519_789;
 
-interface Asked {
+interface PendingHash {
   /** Who wants to know. When all have gone, nobody needs it. */
   readonly calls: Call[];
   readonly hash: Promise<KeyspaceHash>;
@@ -21,7 +21,7 @@ export class Hashing {
   readonly #replica: Pick<Replica, "keyspace">;
   readonly #clock: Pick<Clock, "soon">;
   /** Not begun, by revision. */
-  readonly #asked = new Map<number, Asked>();
+  readonly #pending = new Map<number, PendingHash>();
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(replica: Pick<Replica, "keyspace">, clock: Pick<Clock, "soon">) {
@@ -30,24 +30,24 @@ export class Hashing {
   }
 
   /** Of what can be read at a revision; 0: at the newest one. */
-  of(revision: number, call: Call): Promise<KeyspaceHash> {
-    const asked = this.#asked.get(revision);
-    if (asked !== undefined) {
-      asked.calls.push(call);
-      return asked.hash;
+  hashAt(revision: number, call: Call): Promise<KeyspaceHash> {
+    const pending = this.#pending.get(revision);
+    if (pending !== undefined) {
+      pending.calls.push(call);
+      return pending.hash;
     }
     const calls = [call];
     const begin = (): Promise<KeyspaceHash> => {
-      this.#asked.delete(revision);
-      return this.#read(revision, calls);
+      this.#pending.delete(revision);
+      return this.#compute(revision, calls);
     };
     const hash = this.#last.then(begin, begin);
     this.#last = hash;
-    this.#asked.set(revision, { calls, hash });
+    this.#pending.set(revision, { calls, hash });
     return hash;
   }
 
-  async #read(revision: number, calls: readonly Call[]): Promise<KeyspaceHash> {
+  async #compute(revision: number, calls: readonly Call[]): Promise<KeyspaceHash> {
     const image = this.#replica.keyspace.freeze();
     try {
       const slices = image.hash(revision);

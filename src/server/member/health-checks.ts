@@ -11,67 +11,67 @@ import type { ClusterView } from "./cluster-view.ts";
 
 export type CheckObserver = (probe: "livez" | "readyz", name: string, passed: boolean) => void;
 
-export interface HealthPorts {
+export interface HealthContext {
   readonly replica: Replica;
   readonly view: ClusterView;
   readonly checked?: CheckObserver;
 }
 
 /** What is wrong; null: nothing. */
-export type Complaint = string | null;
+export type FailureReason = string | null;
 
 export interface Check {
   readonly name: string;
-  readonly run: () => Promise<Complaint>;
+  readonly run: () => Promise<FailureReason>;
 }
 
 /** `/health`: alarms, then a leader, then a read. `exclude` names alarms that do not count. */
-export async function health(
-  ports: HealthPorts,
+export async function checkHealth(
+  context: HealthContext,
   options: { serializable: boolean; exclude: ReadonlySet<string> },
-): Promise<Complaint> {
-  for (const { alarm } of ports.replica.keyspace.alarms.list()) {
+): Promise<FailureReason> {
+  for (const { alarm } of context.replica.keyspace.alarms.list()) {
     const name = alarmName(alarm);
     if (!options.exclude.has(name)) return `ALARM ${name}`;
   }
-  if (!options.serializable && !ports.view.hasLeader) return "RAFT NO LEADER";
-  const complaint = options.serializable ? serializableRead(ports) : await linearizableRead(ports);
-  return complaint === null ? null : `RANGE ERROR:${complaint}`;
+  if (!options.serializable && !context.view.hasLeader) return "RAFT NO LEADER";
+  const reason = options.serializable ? serializableRead(context) : await linearizableRead(context);
+  return reason === null ? null : `RANGE ERROR:${reason}`;
 }
 
 /** Whether the process should be left running. */
-export function liveChecks(ports: HealthPorts): Check[] {
-  return observed(ports, "livez", [serializableCheck(ports)]);
+export function liveChecks(context: HealthContext): Check[] {
+  return withObserver(context, "livez", [serializableCheck(context)]);
 }
 
 /** Whether clients should be sent here. */
-export function readyChecks(ports: HealthPorts): Check[] {
-  return observed(ports, "readyz", [
+export function readyChecks(context: HealthContext): Check[] {
+  return withObserver(context, "readyz", [
     {
       name: "data_corruption",
       run: () =>
-        Promise.resolve(ports.replica.keyspace.alarms.has(AlarmType.corrupt) ? "alarm activated: CORRUPT" : null),
+        Promise.resolve(context.replica.keyspace.alarms.has(AlarmType.corrupt) ? "alarm activated: CORRUPT" : null),
     },
-    serializableCheck(ports),
-    { name: "linearizable_read", run: () => linearizableRead(ports) },
+    serializableCheck(context),
+    { name: "linearizable_read", run: () => linearizableRead(context) },
     {
       name: "non_learner",
-      run: () => Promise.resolve(ports.view.isLearner ? "not supported for learner" : null),
+      run: () => Promise.resolve(context.view.isLearner ? "not supported for learner" : null),
     },
   ]);
 }
 
-function serializableCheck(ports: HealthPorts): Check {
-  return { name: "serializable_read", run: () => Promise.resolve(serializableRead(ports)) };
+function serializableCheck(context: HealthContext): Check {
+  return { name: "serializable_read", run: () => Promise.resolve(serializableRead(context)) };
 }
 
-function observed({ checked }: HealthPorts, probe: "livez" | "readyz", checks: readonly Check[]): Check[] {
+function withObserver({ checked }: HealthContext, probe: "livez" | "readyz", checks: readonly Check[]): Check[] {
   return checks.map(({ name, run }) => ({
     name,
     run: async () => {
-      const complaint = await run();
-      checked?.(probe, name, complaint === null);
-      return complaint;
+      const reason = await run();
+      checked?.(probe, name, reason === null);
+      return reason;
     },
   }));
 }
@@ -103,7 +103,7 @@ const ONE_KEY: RangeRequest = {
   maxCreateRevision: 0,
 };
 
-function serializableRead({ replica }: HealthPorts): Complaint {
+function serializableRead({ replica }: HealthContext): FailureReason {
   try {
     replica.keyspace.range(ONE_KEY);
     return null;
@@ -113,9 +113,9 @@ function serializableRead({ replica }: HealthPorts): Complaint {
 }
 
 /** A client's read waits for the next leader. A probe fails as soon as there is none. */
-function linearizableRead({ replica, view }: HealthPorts): Promise<Complaint> {
+function linearizableRead({ replica, view }: HealthContext): Promise<FailureReason> {
   if (!view.hasLeader) return Promise.resolve(etcdErrors.noLeader().message);
-  const { promise, resolve } = Promise.withResolvers<Complaint>();
+  const { promise, resolve } = Promise.withResolvers<FailureReason>();
   const unsubscribe = view.onChange(() => {
     if (!view.hasLeader) resolve(etcdErrors.leaderChanged().message);
   });

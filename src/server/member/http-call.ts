@@ -2,7 +2,7 @@
 import { type DescMessage, type DescMethod, toBinary } from "@bufbuild/protobuf";
 import type { Clock } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
-import { type FairQueue, Flow, type Piece } from "../../shared/grpc/fair-queue.ts";
+import { type FairQueue, Flow, type WorkItem } from "../../shared/grpc/fair-queue.ts";
 import type { HttpExchange } from "../../shared/grpc/http-exchange.ts";
 import type { ResponseHeader, ResponseOp } from "../../shared/wire/kv.ts";
 import { encodeTxnResponse } from "../../shared/wire/kv-codec.ts";
@@ -41,7 +41,7 @@ export class HttpCall implements BidiCall {
   readonly #response: GatewayResponse;
   /** Set by `kvEncoder`. It replaces the bytes of the unary response. */
   #kvDocument: JsonDocument | null = null;
-  #scheduled: Piece | null = null;
+  #scheduled: WorkItem | null = null;
   #isStreaming = false;
   #onMessage: ((message: Uint8Array) => void) | null = null;
   #onEnd: (() => void) | null = null;
@@ -50,7 +50,7 @@ export class HttpCall implements BidiCall {
   static serve(exchange: HttpExchange, schema: DescMethod, method: Method, context: HttpCallContext): void {
     const call = new HttpCall(exchange, schema, method, context);
     exchange.onClose(() => {
-      if (call.#scheduled?.leave() === true) call.#scheduled.run();
+      if (call.#scheduled?.dequeue() === true) call.#scheduled.run();
     });
   }
 
@@ -106,7 +106,7 @@ export class HttpCall implements BidiCall {
     else this.#exchange.onClose(handle);
   }
 
-  inTurn(run: () => void): void {
+  scheduleWork(run: () => void): void {
     if (this.cancelled) run();
     else this.#scheduled = this.#flow.add(run) ?? this.#scheduled;
   }
@@ -148,7 +148,7 @@ export class HttpCall implements BidiCall {
 
   #deliver(message: Uint8Array): void {
     const method = this.#method;
-    if (method.kind === "unary") return method.handle(message, this, (error, bytes) => this.#answer(error, bytes));
+    if (method.kind === "unary") return method.handle(message, this, (error, bytes) => this.#respond(error, bytes));
     const isFirst = !this.#isStreaming;
     this.#isStreaming = true;
     if (method.kind === "serverStream") return method.handle(message, this);
@@ -156,12 +156,12 @@ export class HttpCall implements BidiCall {
     if (!this.cancelled) this.#onMessage?.(message);
   }
 
-  #answer(error: QuorateError | null, bytes: Uint8Array): void {
+  #respond(error: QuorateError | null, bytes: Uint8Array): void {
     if (error !== null) return this.end(error);
     const document = this.#kvDocument ?? { parts: jsonParts(this.#schema.output, bytes), heldBytes: bytes.length };
     // The connection's further large reads wait while too much is unread.
-    this.#flow.answered(document.heldBytes);
-    this.#exchange.onClose(() => this.#flow.read(document.heldBytes));
+    this.#flow.addUnreadBytes(document.heldBytes);
+    this.#exchange.onClose(() => this.#flow.releaseUnreadBytes(document.heldBytes));
     this.#response.end(200, document);
   }
 }

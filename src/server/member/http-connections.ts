@@ -19,28 +19,28 @@ const NEXT_REQUEST_MS = 120_000;
 const MAX_REQUESTS = 100;
 
 interface Connection {
-  readonly underWay: Set<ServerResponse>;
+  readonly inFlight: Set<ServerResponse>;
   deadline: NodeJS.Timeout;
 }
 
 export class HttpConnections {
   readonly #open = new Map<Socket, Connection>();
   /** Called whenever a connection is gone, while all are being closed. */
-  #gone: (() => void) | null = null;
+  #onConnectionClosed: (() => void) | null = null;
 
   add(socket: Socket): void {
-    if (this.#gone !== null) return void socket.destroy();
-    const connection = { underWay: new Set<ServerResponse>(), deadline: within(FIRST_REQUEST_MS, socket) };
+    if (this.#onConnectionClosed !== null) return void socket.destroy();
+    const connection = { inFlight: new Set<ServerResponse>(), deadline: destroyAfter(FIRST_REQUEST_MS, socket) };
     this.#open.set(socket, connection);
     socket.once("close", () => {
       clearTimeout(connection.deadline);
       this.#open.delete(socket);
-      for (const response of connection.underWay) {
+      for (const response of connection.inFlight) {
         if (response.socket !== null) continue;
         response.destroy();
         response.emit("close");
       }
-      this.#gone?.();
+      this.#onConnectionClosed?.();
     });
   }
 
@@ -48,34 +48,34 @@ export class HttpConnections {
   begin({ socket }: IncomingMessage, response: ServerResponse): void {
     const connection = this.#open.get(socket);
     if (connection === undefined) return;
-    const { underWay } = connection;
+    const { inFlight } = connection;
     clearTimeout(connection.deadline);
-    underWay.add(response);
+    inFlight.add(response);
     response.once("close", () => {
-      underWay.delete(response);
-      if (underWay.size > 0 || !this.#open.has(socket)) return;
-      if (this.#gone === null) connection.deadline = within(NEXT_REQUEST_MS, socket);
+      inFlight.delete(response);
+      if (inFlight.size > 0 || !this.#open.has(socket)) return;
+      if (this.#onConnectionClosed === null) connection.deadline = destroyAfter(NEXT_REQUEST_MS, socket);
       else socket.destroySoon();
     });
-    if (underWay.size > MAX_REQUESTS) socket.destroy();
+    if (inFlight.size > MAX_REQUESTS) socket.destroy();
   }
 
   /** Lets requests that are under way be answered for up to `drainMs`, then cuts what is left. */
   async close(drainMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#gone = () => {
+    this.#onConnectionClosed = () => {
       if (this.#open.size === 0) resolve();
     };
-    for (const [socket, { underWay }] of this.#open) if (underWay.size === 0 || drainMs <= 0) socket.destroy();
-    this.#gone();
-    const late = setTimeout(() => {
+    for (const [socket, { inFlight }] of this.#open) if (inFlight.size === 0 || drainMs <= 0) socket.destroy();
+    this.#onConnectionClosed();
+    const drainTimer = setTimeout(() => {
       for (const socket of this.#open.keys()) socket.destroy();
     }, drainMs);
     await promise;
-    clearTimeout(late);
+    clearTimeout(drainTimer);
   }
 }
 
-function within(ms: number, socket: Socket): NodeJS.Timeout {
+function destroyAfter(ms: number, socket: Socket): NodeJS.Timeout {
   return setTimeout(() => socket.destroy(), ms).unref();
 }

@@ -54,7 +54,7 @@ function linesOf(input: Readable): () => Promise<string> {
 }
 
 for (const [version, open] of Object.entries({ http1, http2 })) {
-  const ask = async (
+  const sendRequest = async (
     harness: Harness,
     route: string,
     body?: object | string,
@@ -85,7 +85,7 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
             ["POST /v3/lease/keepalive", 400, /too large/, oversized],
           ];
           for (const [route, status, pattern, body] of cases) {
-            const reply = await ask(harness, route, body, open === http1 ? { connection: "keep-alive" } : {});
+            const reply = await sendRequest(harness, route, body, open === http1 ? { connection: "keep-alive" } : {});
             assert.match(reply.body, pattern, route);
             assert.equal(reply.status, status, route);
           }
@@ -112,7 +112,7 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
     test("each message of a long request stream gets a response", () =>
       withServer(async (harness) => {
         harness.replica.apply(encodeCommand({ type: "leaseGrant", id: 7n, ttl: 60 }));
-        const { body } = await ask(harness, "POST /v3/lease/keepalive", '{"ID":7}'.padEnd(100).repeat(3_000));
+        const { body } = await sendRequest(harness, "POST /v3/lease/keepalive", '{"ID":7}'.padEnd(100).repeat(3_000));
         assert.equal(body.match(/"ID":"7"/g)?.length, 3_000);
       }));
 
@@ -126,7 +126,7 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
             values,
           );
         const post = async (path: string, body: object): Promise<string> =>
-          (await ask(harness, `POST /v3/kv/${path}`, body)).body;
+          (await sendRequest(harness, `POST /v3/kv/${path}`, body)).body;
         const watch = open(harness, "POST /v3/watch");
         watch.input.end(JSON.stringify({ create_request: { ...ALL, prev_kv: true } }));
         const next = linesOf((await watch.reply).body);
@@ -158,7 +158,7 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
         const { input, reply } = open(harness, "POST /v3/kv/range");
         input.end(JSON.stringify(ALL));
         assert.equal((await reply).status, 200);
-        assert.equal((await ask(harness, "GET /version")).status, 200);
+        assert.equal((await sendRequest(harness, "GET /version")).status, 200);
         assert.ok(encoded < 1_000, `${encoded} values were encoded`);
         input.destroy();
       }));
@@ -167,7 +167,7 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
       withServer(
         async (harness) => {
           const probe = async (method: string, headers: Headers): Promise<unknown[]> => {
-            const reply = await ask(harness, `${method} /v3/lease/leases`, undefined, headers);
+            const reply = await sendRequest(harness, `${method} /v3/lease/leases`, undefined, headers);
             return [reply.status, reply.headers["access-control-allow-origin"]];
           };
           assert.deepEqual(await probe("POST", { origin: "https://a.test" }), [200, "https://a.test"]);
@@ -184,9 +184,9 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
     test("wildcards allow every origin and host, and the gateway can be disabled", () =>
       withServer(
         async (harness) => {
-          const { status, headers } = await ask(harness, "GET /health");
+          const { status, headers } = await sendRequest(harness, "GET /health");
           assert.deepEqual([status, headers["access-control-allow-origin"]], [200, "*"]);
-          assert.equal((await ask(harness, "POST /v3/lease/leases")).status, 404);
+          assert.equal((await sendRequest(harness, "POST /v3/lease/leases")).status, 404);
         },
         configured({ cors: ["*"], hostWhitelist: ["*"], enableGrpcGateway: false }),
       ));

@@ -6,7 +6,7 @@ import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import { PutRequestSchema, PutResponseSchema } from "../../shared/wire/gen/etcdserverpb/kv_pb.ts";
 import { encodeCommand } from "../state-machine/command.ts";
 import { ClusterView } from "./cluster-view.ts";
-import { createHttpFront } from "./http.ts";
+import { createHttpListener } from "./http.ts";
 import { Metrics } from "./metrics.ts";
 import { startServer } from "./server.ts";
 import { TestClient } from "./testing/client.ts";
@@ -21,22 +21,22 @@ async function get({ address }: Harness, path: string, method = "GET"): Promise<
 test("health: alarms, leader, reads; some can be left out", async () => {
   await withServer(async (harness) => {
     const { replica } = harness;
-    const well = { status: 200, body: '{"health":"true","reason":""}' };
-    assert.deepEqual(await get(harness, "/health"), well);
+    const healthy = { status: 200, body: '{"health":"true","reason":""}' };
+    assert.deepEqual(await get(harness, "/health"), healthy);
     replica.apply(encodeCommand({ type: "alarm", action: "activate", memberId: 5n, alarm: 1 }));
     assert.deepEqual(await get(harness, "/health"), {
       status: 503,
       body: '{"health":"false","reason":"ALARM NOSPACE"}',
     });
-    assert.deepEqual(await get(harness, "/health?exclude=NOSPACE"), well);
+    assert.deepEqual(await get(harness, "/health?exclude=NOSPACE"), healthy);
     replica.apply(encodeCommand({ type: "alarm", action: "deactivate", memberId: 5n, alarm: 1 }));
-    replica.become({ leader: 0n });
+    replica.setStatus({ leader: 0n });
     assert.deepEqual(await get(harness, "/health"), {
       status: 503,
       body: '{"health":"false","reason":"RAFT NO LEADER"}',
     });
-    assert.deepEqual(await get(harness, "/health?serializable=true"), well);
-    replica.become({ leader: 2n });
+    assert.deepEqual(await get(harness, "/health?serializable=true"), healthy);
+    replica.setStatus({ leader: 2n });
     replica.failWith = etcdErrors.timeout();
     assert.deepEqual(await get(harness, "/health"), {
       status: 503,
@@ -57,10 +57,10 @@ test("livez asks only this member, readyz a quorum; each check by name, verbose,
     });
     replica.failWith = etcdErrors.noLeader();
     assert.equal((await get(harness, "/livez")).status, 200);
-    const ill = await get(harness, "/readyz");
-    assert.equal(ill.status, 503);
-    assert.match(ill.body, /^\[-\]linearizable_read failed: etcdserver: no leader$/m);
-    assert.match(ill.body, /readyz check failed\n$/);
+    const notReady = await get(harness, "/readyz");
+    assert.equal(notReady.status, 503);
+    assert.match(notReady.body, /^\[-\]linearizable_read failed: etcdserver: no leader$/m);
+    assert.match(notReady.body, /readyz check failed\n$/);
     assert.equal((await get(harness, "/readyz?exclude=linearizable_read")).status, 200);
     assert.equal((await get(harness, "/readyz/serializable_read")).status, 200);
     assert.equal((await get(harness, "/readyz/linearizable_read")).status, 503);
@@ -86,7 +86,7 @@ test("metrics have etcd's names, and count what happens", async () => {
     await client.call("/etcdserverpb.KV/Put", PutRequestSchema, PutResponseSchema, { key });
     await client.failure("/etcdserverpb.KV/Put", PutRequestSchema, {});
     replica.counters.onSync?.(3);
-    replica.become({ leader: 2n });
+    replica.setStatus({ leader: 2n });
     const { body } = await get(harness, "/metrics");
     const lines = body.split("\n");
     for (const line of [
@@ -140,11 +140,11 @@ test("one port speaks both, however the first bytes are cut; nonsense is answere
     assert.equal(settings[3], 4, "the server's first HTTP/2 frame is SETTINGS");
     http2.destroy();
 
-    const nonsense = connect(address.port, address.host);
-    await once(nonsense, "connect");
-    nonsense.write(Uint8Array.of(0x16, 0x03, 0x01, 0x00, 0xff, 0x0d, 0x0a));
-    nonsense.resume();
-    await once(nonsense, "close");
+    const garbage = connect(address.port, address.host);
+    await once(garbage, "connect");
+    garbage.write(Uint8Array.of(0x16, 0x03, 0x01, 0x00, 0xff, 0x0d, 0x0a));
+    garbage.resume();
+    await once(garbage, "close");
   });
 });
 
@@ -155,13 +155,13 @@ test("a wrong URL or a port in use is one clear error", async () => {
       code: "LISTEN",
       message: new RegExp(`^cannot listen for clients on 127\\.0\\.0\\.1:${address.port}: the port is in use`),
     });
-    for (const [url, why] of [
+    for (const [url, message] of [
       ["https://127.0.0.1:0", /"https:\/\/127\.0\.0\.1:0" needs a certificate/],
       ["127.0.0.1", /"127\.0\.0\.1" is not a valid URL/],
       ["ftp://x", /has the scheme ftp/],
       ["http://127.0.0.1:0/x", /has more than a host and a port/],
     ] as const) {
-      await assert.rejects(start(url), { code: "CONFIG", message: why });
+      await assert.rejects(start(url), { code: "CONFIG", message });
     }
   });
 });
@@ -185,7 +185,7 @@ test("a connection whose request does not come in time is closed, also one that 
   const clock = new SteppedClock();
   const replica = new FakeReplica(clock);
   const metrics = new Metrics();
-  const front = createHttpFront({
+  const listener = createHttpListener({
     replica,
     view: new ClusterView(replica),
     metricsText: () => "",
@@ -193,10 +193,10 @@ test("a connection whose request does not come in time is closed, also one that 
     healthFailed: metrics.counter("b", ""),
     client: null,
   });
-  front.accept(slow.server);
-  front.accept(idle.server);
-  front.accept(busy.server);
-  front.accept(greedy.server);
+  listener.accept(slow.server);
+  listener.accept(idle.server);
+  listener.accept(busy.server);
+  listener.accept(greedy.server);
   slow.client.write("GET /version HTTP/1.1\r\nHost:");
   idle.client.write("GET /version HTTP/1.1\r\nHost: x\r\n\r\n");
   replica.linearize = () => undefined;
@@ -205,7 +205,7 @@ test("a connection whose request does not come in time is closed, also one that 
   greedy.client.resume();
   await Promise.all([once(idle.client, "data"), once(busy.client, "data"), once(greedy.client, "close")]);
   // The answer's end is noted in a turn of its own.
-  for (let turns = 0; turns < 10; turns++) await new Promise((resolve) => setImmediate(resolve));
+  for (let iteration = 0; iteration < 10; iteration++) await new Promise((resolve) => setImmediate(resolve));
   t.mock.timers.tick(9_999);
   assert.equal(slow.server.destroyed, false);
   t.mock.timers.tick(1);

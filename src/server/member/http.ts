@@ -6,14 +6,14 @@ import type { HttpExchange, HttpHandler } from "../../shared/grpc/http-exchange.
 import { descriptorLimit } from "./connection-limit.ts";
 import type { Gateway } from "./gateway.ts";
 import { errorJson } from "./gateway-errors.ts";
-import { type Check, type HealthPorts, health, liveChecks, readyChecks } from "./health-checks.ts";
+import { type Check, checkHealth, type HealthContext, liveChecks, readyChecks } from "./health-checks.ts";
 import type { HttpAccess } from "./http-access.ts";
 import { HttpConnections } from "./http-connections.ts";
 import { Http1Exchange } from "./http1-exchange.ts";
 import type { Counter } from "./metrics.ts";
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION, QUORATE_VERSION } from "./version.ts";
 
-export interface HttpOptions extends HealthPorts {
+export interface HttpOptions extends HealthContext {
   /** The page of `/metrics`. */
   readonly metricsText: () => string;
   readonly healthSucceeded: Counter;
@@ -32,7 +32,7 @@ const JSON_TYPE = "application/json";
 const TEXT_TYPE = "text/plain; charset=utf-8";
 
 /** Answers connections that were accepted elsewhere. */
-export interface HttpFront {
+export interface HttpListener {
   /** Serves one request, such as a stream of an HTTP/2 connection. */
   readonly serve: HttpHandler;
   /** Takes a connection whose client speaks HTTP/1. Nothing of it has been read, or it was put back. */
@@ -41,10 +41,10 @@ export interface HttpFront {
   close(drainMs: number): Promise<void>;
 }
 
-export function createHttpFront(options: HttpOptions): HttpFront {
+export function createHttpListener(options: HttpOptions): HttpListener {
   const connections = new HttpConnections();
   const serve: HttpHandler = (exchange) => {
-    answer(options, exchange)
+    handleRequest(options, exchange)
       .catch((error: unknown) => send(exchange, 500, TEXT_TYPE, `internal error: ${String(error)}\n`))
       .catch(() => exchange.abort());
   };
@@ -74,7 +74,7 @@ function createHttp1Server(connections: HttpConnections, serve: HttpHandler): Se
   return server;
 }
 
-async function answer(options: HttpOptions, exchange: HttpExchange): Promise<void> {
+async function handleRequest(options: HttpOptions, exchange: HttpExchange): Promise<void> {
   const { method, target } = exchange;
   if (!URL.canParse(target, "http://member"))
     return send(exchange, 400, TEXT_TYPE, "the request's path is malformed\n");
@@ -122,10 +122,10 @@ async function serveStatus(options: HttpOptions, url: URL, exchange: HttpExchang
   if (probe?.[1] === undefined) return send(exchange, 404, TEXT_TYPE, `404 page not found: ${path}\n`);
   const checks = probe[1] === "livez" ? liveChecks(options) : readyChecks(options);
   const excluded = url.searchParams.getAll("exclude");
-  const named = checks.filter(({ name }) => (probe[2] === undefined ? !excluded.includes(name) : name === probe[2]));
-  if (probe[2] !== undefined && named.length === 0)
+  const selected = checks.filter(({ name }) => (probe[2] === undefined ? !excluded.includes(name) : name === probe[2]));
+  if (probe[2] !== undefined && selected.length === 0)
     return send(exchange, 404, TEXT_TYPE, `404 page not found: ${path}\n`);
-  return sendProbe(exchange, probe[1], named, url.searchParams);
+  return sendProbe(exchange, probe[1], selected, url.searchParams);
 }
 
 function serveGateway({ access, gateway }: ClientRoutes, path: string, exchange: HttpExchange): void {
@@ -146,14 +146,14 @@ function serveGateway({ access, gateway }: ClientRoutes, path: string, exchange:
 }
 
 async function sendHealth(options: HttpOptions, exchange: HttpExchange, query: URLSearchParams): Promise<void> {
-  const complaint = await health(options, {
+  const reason = await checkHealth(options, {
     serializable: query.get("serializable") === "true",
     exclude: new Set(query.getAll("exclude")),
   });
-  if (complaint === null) options.healthSucceeded.add();
+  if (reason === null) options.healthSucceeded.add();
   else options.healthFailed.add();
-  const body = complaint === null ? { health: "true", reason: "" } : { health: "false", reason: complaint };
-  sendJson(exchange, complaint === null ? 200 : 503, body);
+  const body = reason === null ? { health: "true", reason: "" } : { health: "false", reason };
+  sendJson(exchange, reason === null ? 200 : 503, body);
 }
 
 async function sendProbe(
@@ -162,12 +162,10 @@ async function sendProbe(
   checks: readonly Check[],
   query: URLSearchParams,
 ): Promise<void> {
-  const results = await Promise.all(checks.map(async ({ name, run }) => ({ name, complaint: await run() })));
-  const failed = results.some(({ complaint }) => complaint !== null);
+  const results = await Promise.all(checks.map(async ({ name, run }) => ({ name, reason: await run() })));
+  const failed = results.some(({ reason }) => reason !== null);
   if (!failed && !query.has("verbose")) return send(exchange, 200, TEXT_TYPE, "ok\n");
-  const lines = results.map(({ name, complaint }) =>
-    complaint === null ? `[+]${name} ok` : `[-]${name} failed: ${complaint}`,
-  );
+  const lines = results.map(({ name, reason }) => (reason === null ? `[+]${name} ok` : `[-]${name} failed: ${reason}`));
   lines.push(failed ? `${probe} check failed` : "ok");
   send(exchange, failed ? 503 : 200, TEXT_TYPE, `${lines.join("\n")}\n`);
 }

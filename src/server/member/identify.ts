@@ -16,11 +16,11 @@ import {
   type InitialCluster,
   type InitialMember,
   newCluster,
-  refuseBesideOther,
   refuseIfBootstrapped,
+  refuseIfOtherClusterRuns,
 } from "./bootstrap.ts";
-import { chooseEngine, engineWord, readEngineWord, refuseOtherEngine } from "./choose-engine.ts";
-import { askOthers, otherUrls } from "./query-peers.ts";
+import { chooseEngine, formatEngineChoice, parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
+import { otherUrls, queryPeers } from "./query-peers.ts";
 
 export interface IdentifyOptions {
   readonly name: string;
@@ -45,35 +45,35 @@ export interface Identity {
 
 /** A member that was added may be started before the others answer. */
 const JOIN_ATTEMPTS = 15;
-const JOIN_PAUSE_MS = 1_000;
+const JOIN_RETRY_MS = 1_000;
 
 export async function identify(
   options: IdentifyOptions,
   engines: Engines,
   environment: Environment,
 ): Promise<Identity> {
-  const found = await readIdentityFile(environment.disk, options.dataDir);
-  if (found === "missing") {
+  const stored = await readIdentityFile(environment.disk, options.dataDir);
+  if (stored === "missing") {
     return options.initialClusterState === "new"
-      ? await foundAs(options, engines, environment)
+      ? await bootstrap(options, engines, environment)
       : await join(options, engines, environment);
   }
   // A damaged one has a second copy, which the storage knows to find.
-  if (found === "damaged") return { storage: null, knownPeers: [], genesis: null };
+  if (stored === "damaged") return { storage: null, knownPeers: [], genesis: null };
   return {
-    storage: found,
+    storage: stored,
     knownPeers: [],
-    genesis: unfinished(options, engines, found),
+    genesis: genesisIfFlagsMatch(options, engines, stored),
   };
 }
 
-async function foundAs(options: IdentifyOptions, engines: Engines, environment: Environment): Promise<Identity> {
+async function bootstrap(options: IdentifyOptions, engines: Engines, environment: Environment): Promise<Identity> {
   const choice = chooseEngine(engines, options, DEFAULT_ENGINE, options.initialCluster.length);
-  const engine = engineWord(choice);
-  const cluster = initialOf(options, engine);
-  for (const description of await askOthers(options, environment)) {
+  const engine = formatEngineChoice(choice);
+  const cluster = initialClusterOf(options, engine);
+  for (const description of await queryPeers(options, environment)) {
     refuseIfBootstrapped(description, cluster, options.dataDir);
-    refuseBesideOther(description, cluster);
+    refuseIfOtherClusterRuns(description, cluster);
   }
   const knownPeers = cluster.members.filter(({ id }) => id !== cluster.self.id);
   const storage = { clusterId: cluster.clusterId, memberId: cluster.self.id, engine };
@@ -81,12 +81,12 @@ async function foundAs(options: IdentifyOptions, engines: Engines, environment: 
 }
 
 /** The founding of a directory may have been cut short between its identity and its first entry. */
-function unfinished(options: IdentifyOptions, engines: Engines, found: StorageIdentity): Genesis | null {
+function genesisIfFlagsMatch(options: IdentifyOptions, engines: Engines, stored: StorageIdentity): Genesis | null {
   if (options.initialClusterState !== "new") return null;
   try {
-    const { kind } = readEngineWord(engines, found.engine);
-    const cluster = initialOf(options, found.engine);
-    const same = cluster.clusterId === found.clusterId && cluster.self.id === found.memberId;
+    const { kind } = parseEngineChoice(engines, stored.engine);
+    const cluster = initialClusterOf(options, stored.engine);
+    const same = cluster.clusterId === stored.clusterId && cluster.self.id === stored.memberId;
     return same ? genesisOf(kind, cluster) : null;
   } catch {
     // Flags that no longer fit a cluster that was founded long ago do not matter.
@@ -94,7 +94,7 @@ function unfinished(options: IdentifyOptions, engines: Engines, found: StorageId
   }
 }
 
-function initialOf(options: IdentifyOptions, engine: string): InitialCluster {
+function initialClusterOf(options: IdentifyOptions, engine: string): InitialCluster {
   const { name, initialCluster, initialAdvertisePeerUrls, initialClusterToken } = options;
   return newCluster(initialCluster, name, initialAdvertisePeerUrls, initialClusterToken, engine);
 }
@@ -110,22 +110,22 @@ function genesisOf(engine: EngineKind, cluster: InitialCluster): Genesis {
 async function join(options: IdentifyOptions, engines: Engines, environment: Environment): Promise<Identity> {
   const { clock, logger } = environment;
   for (let attempt = 1; attempt <= JOIN_ATTEMPTS; attempt++) {
-    const [description] = await askOthers(options, environment);
+    const [description] = await queryPeers(options, environment);
     if (description !== undefined) {
       const cluster = existingCluster(description, options.name, options.initialAdvertisePeerUrls);
       const others = cluster.members.filter(({ id }) => id !== cluster.self.id);
       const { engine } = description;
-      refuseOtherEngine(options, readEngineWord(engines, engine), "the existing cluster runs");
+      refuseOtherEngine(options, parseEngineChoice(engines, engine), "the existing cluster runs");
       const storage = { clusterId: cluster.clusterId, memberId: cluster.self.id, engine };
       return { storage, knownPeers: others, genesis: null };
     }
     if (attempt === 1) logger.info({}, "waiting for a member of --initial-cluster to respond");
-    if (attempt < JOIN_ATTEMPTS) await new Promise<void>((resolve) => clock.after(JOIN_PAUSE_MS, resolve));
+    if (attempt < JOIN_ATTEMPTS) await new Promise<void>((resolve) => clock.after(JOIN_RETRY_MS, resolve));
   }
-  const asked = otherUrls(options).join(", ") || "none: --initial-cluster names no other member";
+  const triedUrls = otherUrls(options).join(", ") || "none: --initial-cluster names no other member";
   throw new QuorateError(
     "CLUSTER_UNREACHABLE",
     GrpcStatus.unavailable,
-    `no member of the existing cluster responded (tried ${asked}); check --initial-cluster and that the members are running`,
+    `no member of the existing cluster responded (tried ${triedUrls}); check --initial-cluster and that the members are running`,
   );
 }

@@ -9,16 +9,16 @@ import { errorFor } from "./messages.ts";
 import type { CallMeter } from "./metric-families/calls.ts";
 
 /** A stream that reports its end, once. */
-export class GatedStream implements BidiCall, Linked<GatedStream> {
-  queue: LinkedQueue<GatedStream> | null = null;
-  previous: GatedStream | null = null;
-  next: GatedStream | null = null;
+export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
+  queue: LinkedQueue<InterceptedStream> | null = null;
+  previous: InterceptedStream | null = null;
+  next: InterceptedStream | null = null;
   /** Called with the first message or the end, whichever comes first. */
   recordOutcome: RecordOutcome | undefined;
   readonly #call: BidiCall;
   readonly #meter: CallMeter;
   #ended: ((status: GrpcStatus) => void) | null;
-  #onOver: (() => void)[] = [];
+  #cancelHandlers: (() => void)[] = [];
   #onMessage: ((message: Uint8Array) => void) | null = null;
   #onEnd: (() => void) | null = null;
   /** Input that arrived before `release`. */
@@ -47,8 +47,8 @@ export class GatedStream implements BidiCall, Linked<GatedStream> {
     return this.#call.writable;
   }
 
-  get isOwn(): boolean {
-    return this.#call.isOwn === true;
+  get isLocal(): boolean {
+    return this.#call.isLocal === true;
   }
 
   metadata(name: string): string | null {
@@ -58,11 +58,11 @@ export class GatedStream implements BidiCall, Linked<GatedStream> {
   /** Also when it was ended from here: a client that reads nothing would keep the door from noticing. */
   onCancel(handle: () => void): void {
     if (this.#ended === null) handle();
-    else this.#onOver.push(handle);
+    else this.#cancelHandlers.push(handle);
   }
 
-  inTurn(run: () => void): void {
-    this.#call.inTurn(run);
+  scheduleWork(run: () => void): void {
+    this.#call.scheduleWork(run);
   }
 
   write(message: OutgoingMessage): boolean {
@@ -142,6 +142,6 @@ export class GatedStream implements BidiCall, Linked<GatedStream> {
     this.#ended = null;
     this.recordOutcome?.(etcdErrors.requestCanceled());
     ended(status);
-    for (const handle of this.#onOver.splice(0)) handle();
+    for (const handle of this.#cancelHandlers.splice(0)) handle();
   }
 }

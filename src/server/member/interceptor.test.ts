@@ -10,7 +10,7 @@ const WATCH = "/etcdserverpb.Watch/Watch";
 
 test("a learner serves serializable ranges and its status, and nothing else", async () => {
   await withServer(async ({ client, replica }) => {
-    replica.become({ learner: true, leader: 2n });
+    replica.setStatus({ learner: true, leader: 2n });
     const refused = { code: 9, details: "etcdserver: rpc not supported for learner" };
     assert.deepEqual(await client.failure("/etcdserverpb.KV/Range", RangeRequestSchema, { key }), refused);
     assert.deepEqual(await client.failure("/etcdserverpb.KV/Put", PutRequestSchema, { key }), refused);
@@ -33,16 +33,16 @@ test("who needs a leader is refused at once without one, and its streams end aft
         stream.send(create);
         assert.equal((await stream.next()).created, true);
       }
-      replica.become({ leader: 0n });
+      replica.setStatus({ leader: 0n });
       assert.deepEqual(
         await client.failure("/etcdserverpb.KV/Range", RangeRequestSchema, { key }, { hasleader: "true" }),
         noLeader,
       );
       await client.call("/etcdserverpb.KV/Range", RangeRequestSchema, RangeResponseSchema, { key, serializable: true });
       clock.advance(2_900);
-      replica.become({ leader: 2n });
+      replica.setStatus({ leader: 2n });
       clock.advance(5_000);
-      replica.become({ leader: 0n });
+      replica.setStatus({ leader: 0n });
       clock.advance(2_900);
       assert.equal(replica.watches.size, 2);
       clock.advance(200);
@@ -84,7 +84,7 @@ test("a watch ends when the member finds out that it is a learner", async () => 
     const watch = client.open(WATCH, WatchRequestSchema, WatchResponseSchema);
     watch.send({ requestUnion: { case: "createRequest", value: { key } } });
     assert.equal((await watch.next()).created, true);
-    replica.become({ learner: true, leader: 2n });
+    replica.setStatus({ learner: true, leader: 2n });
     assert.deepEqual(await watch.failed(), { code: 9, details: "etcdserver: rpc not supported for learner" });
   });
 });

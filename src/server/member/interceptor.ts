@@ -19,12 +19,12 @@ import type { Access } from "./access/access.ts";
 import type { Audit } from "./access/audit.ts";
 import type { CatchUp } from "./access/catch-up.ts";
 import type { ClusterView } from "./cluster-view.ts";
-import type { Answer, BidiCall, Call, Method } from "./grpc-listener.ts";
-import { GatedStream } from "./intercepted-stream.ts";
+import type { BidiCall, Call, Method, Respond } from "./grpc-listener.ts";
+import { InterceptedStream } from "./intercepted-stream.ts";
 import { errorFor, refuse } from "./messages.ts";
 import type { MeterFactory } from "./metric-families/calls.ts";
 
-export interface GateOptions {
+export interface InterceptorOptions {
   readonly view: ClusterView;
   readonly access: Access;
   readonly catchUp: CatchUp;
@@ -35,7 +35,7 @@ export interface GateOptions {
 }
 
 const RANGE = "/etcdserverpb.KV/Range";
-const FOR_LEARNERS: ReadonlySet<string> = new Set([
+const LEARNER_METHODS: ReadonlySet<string> = new Set([
   "/etcdserverpb.Maintenance/Status",
   "/etcdserverpb.Maintenance/Snapshot",
   "/grpc.health.v1.Health/Check",
@@ -43,23 +43,23 @@ const FOR_LEARNERS: ReadonlySet<string> = new Set([
   "/grpc.health.v1.Health/List",
 ]);
 
-export class Gate {
-  readonly #options: GateOptions;
+export class Interceptor {
+  readonly #options: InterceptorOptions;
   /** A list, because a Set is rehashed constantly when streams are as short as a single lease renewal. */
-  readonly #streams = new LinkedQueue<GatedStream>();
+  readonly #streams = new LinkedQueue<InterceptedStream>();
   #openStreams = 0;
   readonly #unsubscribe: () => void;
-  #leaderless: Scheduled | null = null;
+  #noLeaderTimer: Scheduled | null = null;
 
-  constructor(options: GateOptions) {
+  constructor(options: InterceptorOptions) {
     this.#options = options;
     this.#unsubscribe = options.view.onChange(() => {
-      this.#leaderMayHaveChanged();
+      this.#updateNoLeaderTimer();
       // A joining member accepts streams before its log says that it is a learner, and may then lag without bound.
       if (options.view.isLearner)
-        this.#endStreams(etcdErrors.notSupportedForLearner, ({ path }) => !FOR_LEARNERS.has(path));
+        this.#endStreams(etcdErrors.notSupportedForLearner, ({ path }) => !LEARNER_METHODS.has(path));
     });
-    this.#leaderMayHaveChanged();
+    this.#updateNoLeaderTimer();
   }
 
   /** Streams open now. */
@@ -67,13 +67,13 @@ export class Gate {
     return this.#openStreams;
   }
 
-  guard(method: Method): Method {
+  intercept(method: Method): Method {
     const { path, kind } = method;
     const meter = this.#options.meter(path, kind);
     const { access, audit, catchUp } = this.#options;
     const { jwt } = access;
     if (method.kind === "unary") {
-      const serve = (request: Uint8Array, call: Call, answer: Answer, refusal?: QuorateError): void => {
+      const serve = (request: Uint8Array, call: Call, respond: Respond, refusal?: QuorateError): void => {
         const startedAt = meter.started(call);
         meter.received(request);
         const recordOutcome = audit?.begin(call, request);
@@ -84,15 +84,15 @@ export class Gate {
           if (error === null) meter.sent(response);
           meter.handled(error === null ? GrpcStatus.ok : error.status, startedAt);
           recordOutcome?.(error, response);
-          answer(error, response);
+          respond(error, response);
         };
         try {
           if (refusal !== undefined) throw refusal;
           this.#check(path, request, call);
           if (!access.needsCatchUp(path, request, call)) return method.handle(request, call, finish);
           const copy = new Uint8Array(request);
-          catchUp.wait(copy.length, (lag) => {
-            if (lag !== null) return refuse(finish, lag);
+          catchUp.wait(copy.length, (catchUpError) => {
+            if (catchUpError !== null) return refuse(finish, catchUpError);
             try {
               if (call.cancelled) throw etcdErrors.requestCanceled();
               access.check(path, copy, call);
@@ -106,17 +106,17 @@ export class Gate {
         }
       };
       if (jwt === null) return { kind: "unary", path, handle: serve };
-      const handle = (request: Uint8Array, call: Call, answer: Answer): void => {
-        if (jwt.bindCached(call)) return serve(request, call, answer);
+      const handle = (request: Uint8Array, call: Call, respond: Respond): void => {
+        if (jwt.bindCached(call)) return serve(request, call, respond);
         const copy = new Uint8Array(request);
         jwt.verify(call, {
-          resolve: () => serve(copy, call, answer),
-          reject: (error) => serve(copy, call, answer, errorFor(error)),
+          resolve: () => serve(copy, call, respond),
+          reject: (error) => serve(copy, call, respond, errorFor(error)),
         });
       };
       return { kind: "unary", path, handle };
     }
-    const serveStream = (stream: GatedStream, request: Uint8Array | null, refusal?: QuorateError): void => {
+    const serveStream = (stream: InterceptedStream, request: Uint8Array | null, refusal?: QuorateError): void => {
       if (request !== null) stream.recordOutcome = audit?.begin(stream, request);
       try {
         if (refusal !== undefined) throw refusal;
@@ -135,7 +135,7 @@ export class Gate {
     const open = (call: BidiCall, request: Uint8Array | null): void => {
       const startedAt = meter.started(call);
       if (request !== null) meter.received(request);
-      const stream = new GatedStream(call, meter, (status) => {
+      const stream = new InterceptedStream(call, meter, (status) => {
         this.#streams.remove(stream);
         this.#openStreams -= 1;
         meter.handled(status, startedAt);
@@ -157,12 +157,12 @@ export class Gate {
   /** Ends all streams: the member stops. */
   close(): void {
     this.#unsubscribe();
-    this.#leaderless?.cancel();
+    this.#noLeaderTimer?.cancel();
     this.#endStreams(etcdErrors.serverStopped, () => true);
   }
 
-  #endStreams(error: () => QuorateError, selects: (stream: GatedStream) => boolean): void {
-    const selected: GatedStream[] = [];
+  #endStreams(error: () => QuorateError, selects: (stream: InterceptedStream) => boolean): void {
+    const selected: InterceptedStream[] = [];
     for (let stream = this.#streams.first; stream !== null; stream = stream.next) {
       if (selects(stream)) selected.push(stream);
     }
@@ -171,25 +171,25 @@ export class Gate {
 
   #check(path: string, request: Uint8Array | null, call: Call): void {
     const { view, access } = this.#options;
-    if (view.isLearner && !servedByLearner(path, request)) throw etcdErrors.notSupportedForLearner();
+    if (view.isLearner && !isServedByLearner(path, request)) throw etcdErrors.notSupportedForLearner();
     if (!view.hasLeader && call.metadata("hasleader") === "true") throw etcdErrors.noLeader();
     access.check(path, request, call);
   }
 
-  #leaderMayHaveChanged(): void {
+  #updateNoLeaderTimer(): void {
     const { view, clock, electionTimeoutMs } = this.#options;
     if (view.hasLeader) {
-      this.#leaderless?.cancel();
-      this.#leaderless = null;
+      this.#noLeaderTimer?.cancel();
+      this.#noLeaderTimer = null;
     } else {
-      this.#leaderless ??= clock.after(3 * electionTimeoutMs, () => {
+      this.#noLeaderTimer ??= clock.after(3 * electionTimeoutMs, () => {
         this.#endStreams(etcdErrors.noLeader, (stream) => stream.metadata("hasleader") === "true");
       });
     }
   }
 }
 
-function servedByLearner(path: string, request: Uint8Array | null): boolean {
-  if (FOR_LEARNERS.has(path)) return true;
+function isServedByLearner(path: string, request: Uint8Array | null): boolean {
+  if (LEARNER_METHODS.has(path)) return true;
   return path === RANGE && request !== null && decodeRangeRequest(request).serializable;
 }

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { benchClock } from "../../simulator/virtual/testing/test-clock.ts";
+import { createTestClock } from "../../simulator/virtual/testing/test-clock.ts";
 import type { Timeline } from "../../simulator/virtual/timeline.ts";
 import type { Peer, Transport } from "../peers/transport.ts";
 import type { ClusterDescription } from "./bootstrap.ts";
-import { Introductions } from "./join-transport.ts";
+import { JoinTransport } from "./join-transport.ts";
 
 const self = { clusterId: 99n, memberId: 3n };
 
@@ -24,14 +24,14 @@ function peer(id: bigint): Peer {
 }
 
 /** Introductions over a transport that only remembers whom it is to link to. */
-function stage(): {
+function setUp(): {
   timeline: Timeline;
-  introductions: Introductions;
+  joinTransport: JoinTransport;
   links: () => bigint[];
-  answer: { with: readonly ClusterDescription[] | Error; asked: number; named: boolean };
+  stub: { result: readonly ClusterDescription[] | Error; queryCount: number; isMember: boolean };
 } {
-  const { clock, timeline } = benchClock();
-  const answer = { with: [] as readonly ClusterDescription[] | Error, asked: 0, named: false };
+  const { clock, timeline } = createTestClock();
+  const stub = { result: [] as readonly ClusterDescription[] | Error, queryCount: 0, isMember: false };
   let peers: readonly Peer[] = [];
   const transport: Transport = {
     send: () => true,
@@ -42,64 +42,64 @@ function stage(): {
     link: () => null,
     close: async () => {},
   };
-  const introductions = new Introductions({
+  const joinTransport = new JoinTransport({
     transport,
     identity: self,
     clock,
     logger: { debug() {}, info() {}, warn() {}, error() {} },
-    ask: async () => {
-      answer.asked++;
-      if (answer.with instanceof Error) throw answer.with;
-      return answer.with;
+    queryPeers: async () => {
+      stub.queryCount++;
+      if (stub.result instanceof Error) throw stub.result;
+      return stub.result;
     },
-    isNamed: () => answer.named,
+    isInMembership: () => stub.isMember,
   });
-  return { timeline, introductions, links: () => peers.map(({ id }) => id), answer };
+  return { timeline, joinTransport, links: () => peers.map(({ id }) => id), stub };
 }
 
 /** What needs no time to pass. */
-const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const flushPromises = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 test("it asks until somebody of its cluster answers, and links to all whom that one names", async () => {
-  const { timeline, introductions, links, answer } = stage();
-  introductions.setPeers([]);
-  introductions.start();
-  await settled();
+  const { timeline, joinTransport, links, stub } = setUp();
+  joinTransport.setPeers([]);
+  joinTransport.start();
+  await flushPromises();
   await timeline.run(3_500);
-  assert.deepEqual([answer.asked, links()], [4, []]);
-  answer.with = new Error("no such host");
+  assert.deepEqual([stub.queryCount, links()], [4, []]);
+  stub.result = new Error("no such host");
   await timeline.run(1_000);
-  answer.with = [description(98n, [7n, 8n])];
+  stub.result = [description(98n, [7n, 8n])];
   await timeline.run(1_000);
-  assert.deepEqual([answer.asked, links()], [6, []]);
-  answer.with = [description(98n, [7n, 8n]), description(99n, [1n, 2n, 3n])];
+  assert.deepEqual([stub.queryCount, links()], [6, []]);
+  stub.result = [description(98n, [7n, 8n]), description(99n, [1n, 2n, 3n])];
   await timeline.run(1_000);
   assert.deepEqual(links(), [1n, 2n]);
 });
 
 test("what the replica wants counts more, and once the log names this member it is all that counts", async () => {
-  const { timeline, introductions, links, answer } = stage();
-  answer.with = [description(99n, [1n, 2n, 3n])];
-  introductions.setPeers([]);
-  introductions.start();
-  await settled();
+  const { timeline, joinTransport, links, stub } = setUp();
+  stub.result = [description(99n, [1n, 2n, 3n])];
+  joinTransport.setPeers([]);
+  joinTransport.start();
+  await flushPromises();
   assert.deepEqual(links(), [1n, 2n]);
-  introductions.setPeers([peer(2n), peer(4n)]);
+  joinTransport.setPeers([peer(2n), peer(4n)]);
   assert.deepEqual(links(), [1n, 2n, 4n]);
-  answer.named = true;
+  stub.isMember = true;
   await timeline.run(1_000);
   assert.deepEqual(links(), [2n, 4n]);
-  const { asked } = answer;
+  const { queryCount } = stub;
   await timeline.run(10_000);
-  assert.equal(answer.asked, asked);
+  assert.equal(stub.queryCount, queryCount);
 });
 
 test("a stop ends the asking, also one whose answer is on its way", async () => {
-  const { timeline, introductions, links, answer } = stage();
-  answer.with = [description(99n, [1n])];
-  introductions.start();
-  await introductions.close();
-  await settled();
+  const { timeline, joinTransport, links, stub } = setUp();
+  stub.result = [description(99n, [1n])];
+  joinTransport.start();
+  await joinTransport.close();
+  await flushPromises();
   await timeline.run(5_000);
-  assert.deepEqual([answer.asked, links()], [1, []]);
+  assert.deepEqual([stub.queryCount, links()], [1, []]);
 });

@@ -8,45 +8,45 @@ import type { FrameKind, LinkStatus, Peer, Transport, TransportIdentity } from "
 import { peerAddress } from "../replica/peers.ts";
 import type { ClusterDescription } from "./bootstrap.ts";
 
-export interface IntroductionOptions {
+export interface JoinTransportOptions {
   readonly transport: Transport;
   readonly identity: TransportIdentity;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly ask: () => Promise<readonly ClusterDescription[]>;
+  readonly queryPeers: () => Promise<readonly ClusterDescription[]>;
   /** Whether the applied log names this member. */
-  readonly isNamed: () => boolean;
+  readonly isInMembership: () => boolean;
 }
 
-const AGAIN_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 
-export class Introductions implements Transport {
-  readonly #options: IntroductionOptions;
+export class JoinTransport implements Transport {
+  readonly #options: JoinTransportOptions;
   readonly #transport: Transport;
   /** Those the replica wants links to, and those that others spoke of. */
-  #wanted: readonly Peer[] = [];
-  #introduced: readonly Peer[] = [];
-  #again: Scheduled | null = null;
+  #replicaPeers: readonly Peer[] = [];
+  #discoveredPeers: readonly Peer[] = [];
+  #pollTimer: Scheduled | null = null;
   #stopped = false;
-  #waiting = false;
+  #hasLoggedWaiting = false;
 
-  constructor(options: IntroductionOptions) {
+  constructor(options: JoinTransportOptions) {
     this.#options = options;
     this.#transport = options.transport;
   }
 
   start(): void {
-    void this.#ask();
+    void this.#poll();
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#again?.cancel();
+    this.#pollTimer?.cancel();
   }
 
   setPeers(peers: readonly Peer[]): void {
-    this.#wanted = peers;
-    this.#tell();
+    this.#replicaPeers = peers;
+    this.#updatePeers();
   }
 
   send(to: MemberId, group: number, kind: FrameKind, pieces: readonly Uint8Array[], bulk: boolean): boolean {
@@ -66,41 +66,41 @@ export class Introductions implements Transport {
     return this.#transport.close();
   }
 
-  async #ask(): Promise<void> {
-    const { clock, logger, ask, isNamed } = this.#options;
-    if (!isNamed()) {
+  async #poll(): Promise<void> {
+    const { clock, logger, queryPeers, isInMembership } = this.#options;
+    if (!isInMembership()) {
       try {
-        this.#hear(await ask());
+        this.#handleDescriptions(await queryPeers());
       } catch (error) {
         logger.warn({ error: String(error) }, `cannot fetch the member list: ${String(error)}`);
       }
     }
     if (this.#stopped) return;
-    if (isNamed()) {
+    if (isInMembership()) {
       // From now on the replica knows better.
-      this.#introduced = [];
-      this.#tell();
+      this.#discoveredPeers = [];
+      this.#updatePeers();
       return;
     }
-    this.#again = clock.after(AGAIN_MS, () => void this.#ask());
+    this.#pollTimer = clock.after(POLL_INTERVAL_MS, () => void this.#poll());
   }
 
-  #hear(answers: readonly ClusterDescription[]): void {
+  #handleDescriptions(descriptions: readonly ClusterDescription[]): void {
     const { identity, logger } = this.#options;
-    const answer = answers.find(({ clusterId }) => clusterId === identity.clusterId);
-    if (answer !== undefined) {
-      this.#introduced = answer.members
+    const description = descriptions.find(({ clusterId }) => clusterId === identity.clusterId);
+    if (description !== undefined) {
+      this.#discoveredPeers = description.members
         .filter(({ id }) => id !== identity.memberId)
         .map(({ id, peerUrls }) => ({ id, addresses: peerUrls.map(peerAddress) }));
-      if (!this.#stopped) this.#tell();
-    } else if (!this.#waiting) {
-      this.#waiting = true;
+      if (!this.#stopped) this.#updatePeers();
+    } else if (!this.#hasLoggedWaiting) {
+      this.#hasLoggedWaiting = true;
       logger.info({}, "this member is not in the local log yet: waiting for a member of --initial-cluster to respond");
     }
   }
 
-  #tell(): void {
-    const peers = new Map([...this.#introduced, ...this.#wanted].map((peer) => [peer.id, peer]));
+  #updatePeers(): void {
+    const peers = new Map([...this.#discoveredPeers, ...this.#replicaPeers].map((peer) => [peer.id, peer]));
     this.#transport.setPeers([...peers.values()]);
   }
 }

@@ -75,10 +75,10 @@ const BLOCK_BYTES = 4096;
  * which then has none; and without a snapshot the log stays: the member would wait for ever.
  * @param roomBytes of the data directory: what it has, and what is free
  */
-export function tuningForRoom(
-  roomBytes: number,
+export function tuningForCapacity(
+  capacityBytes: number,
 ): Pick<MemberTuning, "segmentBytes" | "snapshotLogBytes" | "deferredLogBytes"> {
-  const segmentBytes = Math.max(MIB, Math.ceil((roomBytes * SEGMENT_SHARE) / BLOCK_BYTES) * BLOCK_BYTES);
+  const segmentBytes = Math.max(MIB, Math.ceil((capacityBytes * SEGMENT_SHARE) / BLOCK_BYTES) * BLOCK_BYTES);
   return {
     segmentBytes: Math.min(defaultTuning.segmentBytes, segmentBytes),
     snapshotLogBytes: Math.min(defaultTuning.snapshotLogBytes, 2 * segmentBytes),

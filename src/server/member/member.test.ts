@@ -12,7 +12,7 @@ import { startMember } from "./member.ts";
 import type { MemberOptions } from "./member-options.ts";
 
 /** A server on a port of its own, which is free again once it is closed. */
-function listening(): Promise<{ server: Server; port: number }> {
+function occupyPort(): Promise<{ server: Server; port: number }> {
   return new Promise((resolve) => {
     const server = createServer();
     server.listen(0, "127.0.0.1", () => {
@@ -55,12 +55,12 @@ test("a member whose first start ended before the log named it joins at the next
   const [first, second] = [await freeUrl(), await freeUrl()];
   const a = { name: "a", peerUrls: [first] };
   const b = { name: "b", peerUrls: [second] };
-  const founder = await startMember({ ...optionsOf(directory, "a", first), initialCluster: [a] });
-  const stops = [() => founder.stop({ handOver: false })];
-  const taken = await listening();
+  const firstMember = await startMember({ ...optionsOf(directory, "a", first), initialCluster: [a] });
+  const stops = [() => firstMember.stop({ handOver: false })];
+  const taken = await occupyPort();
   try {
-    await until(founder, () => founder.replica.status().engine.settled);
-    await founder.replica.changeMembership({ type: "add", peerUrls: [second], learner: true });
+    await until(firstMember, () => firstMember.replica.status().engine.settled);
+    await firstMember.replica.changeMembership({ type: "add", peerUrls: [second], learner: true });
     const options: MemberOptions = {
       ...optionsOf(directory, "b", second),
       initialCluster: [a, b],
@@ -74,7 +74,7 @@ test("a member whose first start ended before the log named it joins at the next
     const joined = await startMember(options);
     stops.unshift(() => joined.stop({ handOver: false }));
     await until(joined, () => joined.replica.keyspace.members.get(joined.memberId) !== null);
-    assert.equal(joined.clusterId, founder.clusterId);
+    assert.equal(joined.clusterId, firstMember.clusterId);
   } finally {
     taken.server.close();
     for (const stop of stops) await stop();
@@ -87,23 +87,23 @@ test("no member founds a cluster beside the one that runs where it wants to be",
   const [first, second] = [await freeUrl(), await freeUrl()];
   const a = { name: "a", peerUrls: [first] };
   const b = { name: "b", peerUrls: [second] };
-  const founder = await startMember({ ...optionsOf(directory, "a", first), initialCluster: [a] });
+  const firstMember = await startMember({ ...optionsOf(directory, "a", first), initialCluster: [a] });
   try {
-    await until(founder, () => founder.replica.keyspace.members.get(founder.memberId)?.name === "a");
+    await until(firstMember, () => firstMember.replica.keyspace.members.get(firstMember.memberId)?.name === "a");
     const start = (): Promise<RunningMember> =>
       startMember({ ...optionsOf(directory, "b", second), initialCluster: [a, b] });
     await assert.rejects(start(), {
       code: "CONFIG",
       message: /member add b --peer-urls=.*--initial-cluster-state existing/,
     });
-    await founder.replica.changeMembership({ type: "add", peerUrls: [second], learner: true });
+    await firstMember.replica.changeMembership({ type: "add", peerUrls: [second], learner: true });
     await assert.rejects(start(), {
       code: "CONFIG",
       message: /is waiting for .*: start it with --initial-cluster-state existing/,
     });
     assert.equal(existsSync(join(directory, "b")), false, "its data directory would be another cluster's");
   } finally {
-    await founder.stop({ handOver: false });
+    await firstMember.stop({ handOver: false });
     rmSync(directory, { recursive: true });
   }
 });
@@ -132,7 +132,7 @@ test("a damaged member is repaired from the others, though its flags name them n
   const urls = [await freeUrl(), await freeUrl(), await freeUrl()];
   const initialCluster = urls.map((url, at) => ({ name: `m${at}`, peerUrls: [url] }));
   const options = urls.map((url, at) => optionsOf(directory, `m${at}`, url));
-  const members = await Promise.all(options.map((one) => startMember({ ...one, initialCluster })));
+  const members = await Promise.all(options.map((memberOptions) => startMember({ ...memberOptions, initialCluster })));
   try {
     const [first, last] = [members[0], members.pop()];
     assert.ok(first !== undefined && last !== undefined);
@@ -145,9 +145,9 @@ test("a damaged member is repaired from the others, though its flags name them n
     content.fill(0, content.indexOf("http://127.0.0.1:1"), content.indexOf("http://127.0.0.1:1") + 4);
     writeFileSync(path, content);
     const alone = initialCluster.slice(2);
-    const again = await startMember({ ...(options[2] as MemberOptions), initialCluster: alone });
-    members.push(again);
-    await until(again, () => again.replica.keyspace.members.list().length === 3);
+    const restarted = await startMember({ ...(options[2] as MemberOptions), initialCluster: alone });
+    members.push(restarted);
+    await until(restarted, () => restarted.replica.keyspace.members.list().length === 3);
   } finally {
     for (const member of members) await member.stop({ handOver: false });
     rmSync(directory, { recursive: true });
@@ -163,15 +163,17 @@ test("a member hands leadership over when it stops, unless it is told that the o
       urls.map((url, at) => startMember({ ...optionsOf(directory, `m${at}`, url), initialCluster })),
     );
     try {
-      const leads = (member: RunningMember): boolean => {
+      const isSettledLeader = (member: RunningMember): boolean => {
         const { role, settled } = member.replica.status().engine;
         return role === "leader" && settled;
       };
-      const leader = await Promise.any(members.map((member) => until(member, () => leads(member)).then(() => member)));
-      let asked = 0;
-      leader.replica.transferLeadership = async () => void asked++;
+      const leader = await Promise.any(
+        members.map((member) => until(member, () => isSettledLeader(member)).then(() => member)),
+      );
+      let transfers = 0;
+      leader.replica.transferLeadership = async () => void transfers++;
       await leader.stop({ handOver });
-      assert.equal(asked, handOver ? 1 : 0);
+      assert.equal(transfers, handOver ? 1 : 0);
     } finally {
       for (const member of members) await member.stop({ handOver: false });
       rmSync(directory, { recursive: true });

@@ -7,23 +7,23 @@ import { crc32 as zlibCrc32 } from "node:zlib";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { blockingDisk } from "../../shared/node/disk.ts";
-import { diskRoom } from "../../shared/node/disk-capacity.ts";
+import { diskCapacity } from "../../shared/node/disk-capacity.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { nullLogger } from "../../shared/node/logger.ts";
 import { engines } from "../consensus/engines.ts";
 import { crc32 } from "../peers/checksum.ts";
-import { assemble, type MemberParts, type RunningMember } from "./assemble.ts";
+import { assemble, type MemberDependencies, type RunningMember } from "./assemble.ts";
 import type { MemberOptions } from "./member-options.ts";
-import { tuningForRoom } from "./member-tuning.ts";
+import { tuningForCapacity } from "./member-tuning.ts";
 import { fitTuning } from "./memory-budget.ts";
 import { type MemoryLimits, memoryLimits } from "./memory-limit.ts";
 import { startServer } from "./server.ts";
 import { MEMBER } from "./thread/option-checks.ts";
-import { openEncryptions } from "./tls/contexts.ts";
+import { openTlsContexts } from "./tls/contexts.ts";
 
 /** Below this many bytes, a call into zlib costs more than it saves (measured: 50 against 17 ns at 20 bytes). */
-const ZLIB_FROM_BYTES = 200;
+const ZLIB_MIN_BYTES = 200;
 
 /**
  * Starts a cluster member in the current thread.
@@ -32,7 +32,7 @@ const ZLIB_FROM_BYTES = 200;
  */
 export async function startMember(options: MemberOptions): Promise<RunningMember> {
   options = checkOptions("startMember", options, MEMBER);
-  return await startMemberBehind(options, startServer);
+  return await startMemberWithServer(options, startServer);
 }
 
 /**
@@ -40,9 +40,9 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
  *
  * @param ownsThread whether no application code runs in this thread; if so, a member without peers may block on its disk
  */
-export async function startMemberBehind(
+export async function startMemberWithServer(
   options: MemberOptions,
-  openServer: MemberParts["openServer"],
+  openServer: MemberDependencies["openServer"],
   ownsThread = false,
   {
     memory = memoryLimits(),
@@ -50,14 +50,14 @@ export async function startMemberBehind(
   }: { readonly memory?: MemoryLimits; readonly keyReserveBytes?: number } = {},
 ): Promise<RunningMember> {
   const { logger = nullLogger } = options;
-  const { clients, peerNetwork, [Symbol.dispose]: forget } = await stayAlive(openEncryptions(options, logger));
+  const { clients, peerNetwork, [Symbol.dispose]: disposeTls } = await stayAlive(openTlsContexts(options, logger));
   let mayBlock = (): boolean => false;
   const start = async (): Promise<RunningMember> => {
-    const tuning = tuningForRoom(await diskRoom(resolve(options.dataDir)));
+    const tuning = tuningForCapacity(await diskCapacity(resolve(options.dataDir)));
     return await assemble(options, {
       environment: { ...nodeEnvironment({ logger, network: peerNetwork }), disk: blockingDisk(() => mayBlock()) },
       engines,
-      openServer: (doors) => openServer({ ...doors, encryption: clients }),
+      openServer: (serverOptions) => openServer({ ...serverOptions, encryption: clients }),
       checksum: frameChecksum,
       tuning: fitTuning({ ...tuning, keyReserveBytes }, memory, options.maxRequestBytes),
     });
@@ -68,15 +68,17 @@ export async function startMemberBehind(
     member.replica.startProbes();
     return {
       ...member,
-      stop: async (how) =>
-        await stayAlive(member.stop(checkOptions("member.stop", how, { handOver: is.boolean })).finally(forget)),
+      stop: async (stopOptions) =>
+        await stayAlive(
+          member.stop(checkOptions("member.stop", stopOptions, { handOver: is.boolean })).finally(disposeTls),
+        ),
     };
   } catch (error) {
-    forget();
+    disposeTls();
     throw error;
   }
 }
 
 function frameChecksum(bytes: Uint8Array, seed: number): number {
-  return bytes.length < ZLIB_FROM_BYTES ? crc32(bytes, seed) : zlibCrc32(bytes, seed);
+  return bytes.length < ZLIB_MIN_BYTES ? crc32(bytes, seed) : zlibCrc32(bytes, seed);
 }

@@ -33,7 +33,7 @@ export function* jsonParts(schema: DescMessage, bytes: Uint8Array): Generator<st
   while (reader.pos < reader.len) {
     const start = reader.pos;
     const [number, wireType] = reader.tag();
-    const field = schema.fields.find((one) => one.number === number);
+    const field = schema.fields.find((candidate) => candidate.number === number);
     const content = field?.message === undefined ? reader.skip(wireType) : reader.bytes();
     if (field === undefined) continue;
     if (previous !== undefined) yield field === previous ? "," : `${bracket(previous, "]")},`;
@@ -53,26 +53,26 @@ function scalarsJson(field: DescField, encoded: Uint8Array): string {
 
 /** @throws Error if the text is no JSON, or no such message. Fields that are not known are ignored. */
 export function messageOf<D extends DescMessage>(schema: D, text: string): ReturnType<typeof fromJson<D>> {
-  return fromJson(schema, known(schema, JSON.parse(text, exactly)) as JsonValue);
+  return fromJson(schema, dropUnknownFields(schema, JSON.parse(text, reviveLargeInteger)) as JsonValue);
 }
 
 /**
  * Without fields that are not known. Where the library leaves these out, it leaves out names of values that are not known, too:
  * a comparison whose `result` is misspelt would be one for equality.
  */
-function known(schema: DescMessage, json: unknown): unknown {
+function dropUnknownFields(schema: DescMessage, json: unknown): unknown {
   if (json === null || typeof json !== "object" || Array.isArray(json)) return json;
   const fields = Object.entries(json).flatMap(([name, value]) => {
-    const field = schema.fields.find((one) => one.name === name || one.jsonName === name);
-    return field === undefined ? [] : [[name, checked(field, value)]];
+    const field = schema.fields.find((candidate) => candidate.name === name || candidate.jsonName === name);
+    return field === undefined ? [] : [[name, validateField(field, value)]];
   });
   return Object.fromEntries(fields);
 }
 
 /** The library makes bytes of any text. Most often, what is no base64 is a key that should have been encoded. */
-function checked(field: DescField, value: unknown): unknown {
-  if (Array.isArray(value)) return value.map((one) => checked(field, one));
-  if (field.message !== undefined) return known(field.message, value);
+function validateField(field: DescField, value: unknown): unknown {
+  if (Array.isArray(value)) return value.map((element) => validateField(field, element));
+  if (field.message !== undefined) return dropUnknownFields(field.message, value);
   if (field.scalar === ScalarType.BYTES && typeof value === "string" && !isBase64(value)) {
     const start = JSON.stringify(value.slice(0, 40));
     throw new Error(`"${field.name}" must be padded base64, got ${start}: encode it, even if it is text`);
@@ -92,8 +92,8 @@ type Write = (value: unknown) => string;
 const writers = new Map<DescMessage, Write>();
 
 function writerOf(schema: DescMessage): Write {
-  const known = writers.get(schema);
-  if (known !== undefined) return known;
+  const cached = writers.get(schema);
+  if (cached !== undefined) return cached;
   let fields: readonly ((message: Values) => string)[] = [];
   const write: Write = (message) => {
     let text = "";
@@ -144,7 +144,7 @@ function base64(bytes: Uint8Array): string {
 }
 
 /** Keeps whole numbers that a `number` would round. */
-function exactly(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
+function reviveLargeInteger(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
   const isRounded = typeof value === "number" && !Number.isSafeInteger(value);
   return isRounded && /^-?\d+$/.test(context?.source ?? "") ? BigInt(context?.source ?? 0) : value;
 }

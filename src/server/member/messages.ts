@@ -11,7 +11,7 @@ import {
 } from "@bufbuild/protobuf";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
-import type { Answer, Call, Method } from "./grpc-listener.ts";
+import type { Call, Method, Respond } from "./grpc-listener.ts";
 
 /** @throws QuorateError if the bytes are no such message. */
 export function decodeMessage<D extends DescMessage>(schema: D, bytes: Uint8Array): MessageShape<D> {
@@ -34,31 +34,31 @@ export function errorFor(thrown: unknown): QuorateError {
   return new QuorateError("INTERNAL", GrpcStatus.internal, `internal error: ${text}`, { cause: thrown });
 }
 
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 /** Runs what answers a call, and answers for it if it throws. */
-export function answering(answer: Answer, run: () => Uint8Array): void {
+export function respondWith(respond: Respond, run: () => Uint8Array): void {
   let response: Uint8Array;
   try {
     response = run();
   } catch (error) {
-    answer(errorFor(error), NOTHING);
+    respond(errorFor(error), NO_BYTES);
     return;
   }
-  answer(null, response);
+  respond(null, response);
 }
 
 /** The same in the client's turn, as the answer may be large. For who has given up none is made. */
-export function answeringInTurn(call: Call, answer: Answer, run: () => Uint8Array): void {
-  call.inTurn(() => {
-    if (call.cancelled) refuse(answer, etcdErrors.requestCanceled());
-    else answering(answer, run);
+export function respondWhenScheduled(call: Call, respond: Respond, run: () => Uint8Array): void {
+  call.scheduleWork(() => {
+    if (call.cancelled) refuse(respond, etcdErrors.requestCanceled());
+    else respondWith(respond, run);
   });
 }
 
 /** Answers with an error. */
-export function refuse(answer: Answer, error: unknown): void {
-  answer(errorFor(error), NOTHING);
+export function refuse(respond: Respond, error: unknown): void {
+  respond(errorFor(error), NO_BYTES);
 }
 
 /** A unary method of generated messages. */
@@ -74,10 +74,10 @@ export function unaryMethod<I extends DescMessage, O extends DescMessage>(
   return {
     kind: "unary",
     path,
-    handle(bytes, call, answer) {
+    handle(bytes, call, respond) {
       run(bytes, call).then(
-        (response) => answer(null, response),
-        (error: unknown) => refuse(answer, error),
+        (response) => respond(null, response),
+        (error: unknown) => refuse(respond, error),
       );
     },
   };

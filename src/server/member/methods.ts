@@ -11,10 +11,10 @@ import { AuditFile } from "./access/audit-file.ts";
 import { CatchUp } from "./access/catch-up.ts";
 import { ClusterView } from "./cluster-view.ts";
 import type { Method } from "./grpc-listener.ts";
-import { Gate } from "./interceptor.ts";
+import { Interceptor } from "./interceptor.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { PeerReport } from "./query-peers.ts";
-import { SpaceGuard } from "./quota.ts";
+import { QuotaGuard } from "./quota.ts";
 import { createServerMetrics, type ServerMetrics } from "./server-metrics.ts";
 import type { ServiceContext, ServiceLimits } from "./service-context.ts";
 import { authMethods } from "./services/auth.ts";
@@ -90,8 +90,8 @@ export function createMethods(
   const view = new ClusterView(replica);
   const stopping = new AbortController();
   const context: ServiceContext = { replica, view, clock, random, limits, access, audit, stopping: stopping.signal };
-  const metrics = createServerMetrics(context, () => gate.openStreams, options.member?.metrics);
-  const gate: Gate = new Gate({
+  const metrics = createServerMetrics(context, () => interceptor.openStreams, options.member?.metrics);
+  const interceptor: Interceptor = new Interceptor({
     view,
     access,
     catchUp: new CatchUp(replica, options.maxPendingBytes),
@@ -100,27 +100,27 @@ export function createMethods(
     electionTimeoutMs,
     meter: metrics.meter,
   });
-  const space = new SpaceGuard(replica, limits.quotaBytes, options.keyReserveBytes);
+  const quota = new QuotaGuard(replica, limits.quotaBytes, options.keyReserveBytes);
   const methods = [
-    ...kvMethods(context, space),
+    ...kvMethods(context, quota),
     ...watchMethods(context, options.watchPacer),
-    ...leaseMethods(context, space),
+    ...leaseMethods(context, quota),
     ...clusterMethods(context),
     ...authMethods(context),
-    ...lockMethods(context, space),
-    ...electionMethods(context, space),
+    ...lockMethods(context, quota),
+    ...electionMethods(context, quota),
     ...maintenanceMethods(context, options),
     ...(options.surveyPeers === undefined ? [] : backupMethods(context, options.surveyPeers)),
     ...healthMethods(context),
     ...methodsNotYet(),
   ];
   return {
-    methods: methods.map((method) => logSlowRequests(gate.guard(method), slowMs, clock, logger)),
+    methods: methods.map((method) => logSlowRequests(interceptor.intercept(method), slowMs, clock, logger)),
     view,
     metrics,
     limits,
     refuse: () => {
-      gate.close();
+      interceptor.close();
       stopping.abort();
     },
     close: async () => {

@@ -17,12 +17,12 @@ interface Family {
 const NAME = /^[a-zA-Z_:][a-zA-Z0-9_:]*$/;
 
 /** Bucket bounds that start at `first` and double. */
-export function doubling(first: number, count: number): number[] {
+export function exponentialBounds(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, at) => first * 2 ** at);
 }
 
 /** etcd's usual buckets: 1 ms to about 8 s. */
-export const LATENCY_BOUNDS: readonly number[] = doubling(0.001, 14);
+export const LATENCY_BOUNDS: readonly number[] = exponentialBounds(0.001, 14);
 
 /** One number of a counter. */
 export interface Cell {
@@ -82,12 +82,12 @@ export class Histogram {
   }
 
   lines(): string[] {
-    let below = 0;
+    let cumulative = 0;
     const labels = labelText(this.#labels);
     const bucket = `${this.#name}_bucket${labels === "" ? "{" : `${labels.slice(0, -1)},`}`;
     const lines = this.#bounds.map((bound, at) => {
-      below += this.#counts[at] ?? 0;
-      return `${bucket}le="${boundText(bound)}"} ${below}`;
+      cumulative += this.#counts[at] ?? 0;
+      return `${bucket}le="${boundText(bound)}"} ${cumulative}`;
     });
     lines.push(`${bucket}le="+Inf"} ${this.#count}`);
     lines.push(`${this.#name}_sum${labels} ${numberText(this.#sum)}`, `${this.#name}_count${labels} ${this.#count}`);

@@ -6,7 +6,7 @@ import { publish } from "./publish.ts";
 import { FakeReplica } from "./testing/fake-replica.ts";
 import { SteppedClock } from "./testing/harness.ts";
 
-const turns = async (): Promise<void> => {
+const flushEventLoop = async (): Promise<void> => {
   for (let count = 0; count < 5; count++) await turn();
 };
 
@@ -15,17 +15,17 @@ const attributes = { name: "two", clientUrls: ["http://10.0.0.2:2379"] };
 test("a member is named as soon as there is a leader", async () => {
   const clock = new SteppedClock();
   const replica = new FakeReplica(clock);
-  replica.become({ leader: 0n });
+  replica.setStatus({ leader: 0n });
   const stop = publish(replica, clock, attributes);
   assert.equal(replica.proposed.length, 0);
-  replica.become({ leader: 7n });
-  replica.become({ leader: 8n });
-  await turns();
+  replica.setStatus({ leader: 7n });
+  replica.setStatus({ leader: 8n });
+  await flushEventLoop();
   const member = replica.keyspace.members.get(replica.memberId);
   assert.deepEqual([member?.name, member?.clientUrls], [attributes.name, attributes.clientUrls]);
   clock.advance(10_000);
-  replica.become({ leader: 9n });
-  await turns();
+  replica.setStatus({ leader: 9n });
+  await flushEventLoop();
   assert.equal(replica.proposed.length, 1, "said once");
   stop();
 });
@@ -40,7 +40,7 @@ test("addresses that were changed and changed back are said again, though the lo
   replica.apply(log[0] as Uint8Array);
   const stop = publish(replica, clock, attributes);
   replica.apply(log[1] as Uint8Array);
-  await turns();
+  await flushEventLoop();
   assert.deepEqual(replica.keyspace.members.get(memberId)?.clientUrls, attributes.clientUrls);
   stop();
 });

@@ -4,9 +4,9 @@
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import type { Replica } from "../replica/interface.ts";
-import { type BootstrapProposal, ownCommand } from "../state-machine/command.ts";
+import { type BootstrapProposal, clusterCommand } from "../state-machine/command.ts";
 
-const AGAIN_MS = 500;
+const RETRY_MS = 500;
 
 export interface MemberAttributes {
   readonly name: string;
@@ -17,31 +17,31 @@ export interface MemberAttributes {
 /** Returns the way to stop. */
 export function publish(replica: Replica, clock: Clock, attributes: MemberAttributes): () => void {
   const { name, clientUrls } = attributes;
-  const command = ownCommand({ type: "memberAttributes", id: replica.memberId, ...attributes });
-  let isOver = false;
-  let isUnderWay = false;
-  let again: Scheduled | null = null;
+  const command = clusterCommand({ type: "memberAttributes", id: replica.memberId, ...attributes });
+  let isStopped = false;
+  let isInFlight = false;
+  let retryTimer: Scheduled | null = null;
   const stop = (): void => {
-    isOver = true;
-    again?.cancel();
+    isStopped = true;
+    retryTimer?.cancel();
     stopListening();
   };
-  const later = (): void => {
-    isUnderWay = false;
-    if (!isOver) again = clock.after(AGAIN_MS, attempt);
+  const retryLater = (): void => {
+    isInFlight = false;
+    if (!isStopped) retryTimer = clock.after(RETRY_MS, attempt);
   };
   const attempt = (): void => {
-    if (isOver || isUnderWay || replica.status().engine.leader === 0n) return;
-    again?.cancel();
-    isUnderWay = true;
+    if (isStopped || isInFlight || replica.status().engine.leader === 0n) return;
+    retryTimer?.cancel();
+    isInFlight = true;
     // What is applied here after a start may be from before the addresses were changed the last time.
     replica.linearize((error) => {
-      if (isOver) return;
+      if (isStopped) return;
       const member = replica.keyspace.members.get(replica.memberId);
       // A member that is not in the list yet still waits for the entry that adds it.
-      if (error !== null || member === null) return later();
+      if (error !== null || member === null) return retryLater();
       if (member.name === name && member.clientUrls.join() === clientUrls.join()) return stop();
-      replica.propose(command, later);
+      replica.propose(command, retryLater);
     });
   };
   const stopListening = replica.onStatusChange(attempt);

@@ -1,33 +1,33 @@
 /** Asks the members that `--initial-cluster` names, as far as they can be reached, which cluster they are and who is in it. */
 import type { Environment } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
-import { inquire } from "../peers/cluster-query.ts";
+import { queryCluster } from "../peers/cluster-query.ts";
 import type { Replica } from "../replica/interface.ts";
 import { peerAddress } from "../replica/peers.ts";
 import type { Member } from "../state-machine/members.ts";
 import type { ClusterDescription, InitialMember } from "./bootstrap.ts";
 import { decodeDescription } from "./cluster-description.ts";
 
-export interface Acquaintances {
+export interface PeerQueryOptions {
   readonly initialAdvertisePeerUrls: readonly string[];
   readonly initialCluster: readonly InitialMember[];
 }
 
-const INQUIRY_MS = 2_000;
+const QUERY_TIMEOUT_MS = 2_000;
 
 /**
  * What the others say, those with the most members first; nothing of those that do not answer in time, or that do not
  * know the members themselves.
  * @throws QuorateError CONFIG naming a URL that cannot be used.
  */
-export async function askOthers(
-  acquaintances: Acquaintances,
+export async function queryPeers(
+  options: PeerQueryOptions,
   environment: Pick<Environment, "network" | "clock" | "random" | "logger">,
 ): Promise<ClusterDescription[]> {
-  const answers = await Promise.all(
-    otherUrls(acquaintances).map(async (url) => {
+  const responses = await Promise.all(
+    otherUrls(options).map(async (url) => {
       try {
-        return decodeDescription(await inquire(environment, peerAddress(url), INQUIRY_MS));
+        return decodeDescription(await queryCluster(environment, peerAddress(url), QUERY_TIMEOUT_MS));
       } catch (error) {
         if (error instanceof QuorateError && error.code === "CONFIG") throw error;
         environment.logger.debug({ url, error: String(error) }, `${url} did not respond: ${String(error)}`);
@@ -35,8 +35,8 @@ export async function askOthers(
       }
     }),
   );
-  return answers
-    .filter((answer): answer is ClusterDescription => answer !== null && answer.members.length > 0)
+  return responses
+    .filter((response): response is ClusterDescription => response !== null && response.members.length > 0)
     .sort((a, b) => b.members.length - a.members.length);
 }
 
@@ -51,20 +51,20 @@ export function surveyPeers(
   replica: Replica,
   environment: Pick<Environment, "network" | "clock" | "random" | "logger">,
 ): Promise<PeerReport[]> {
-  const ask = async (member: Member): Promise<PeerReport> => {
-    const asked = { initialCluster: [member], initialAdvertisePeerUrls: [] };
+  const queryMember = async (member: Member): Promise<PeerReport> => {
+    const target = { initialCluster: [member], initialAdvertisePeerUrls: [] };
     // A member with an unusable URL counts as unreachable.
-    const responses = await askOthers(asked, environment).catch(() => []);
+    const responses = await queryPeers(target, environment).catch(() => []);
     const description = responses.find(
       ({ clusterId, responder }) => clusterId === replica.clusterId && (responder?.id ?? member.id) === member.id,
     );
     return { member, description: description ?? null };
   };
   const peers = replica.expectedMembers().filter(({ id }) => id !== replica.memberId);
-  return Promise.all(peers.map(ask));
+  return Promise.all(peers.map(queryMember));
 }
 
 /** The peer URLs of `--initial-cluster` that are not this member's own. */
-export function otherUrls({ initialCluster, initialAdvertisePeerUrls }: Acquaintances): string[] {
+export function otherUrls({ initialCluster, initialAdvertisePeerUrls }: PeerQueryOptions): string[] {
   return initialCluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !initialAdvertisePeerUrls.includes(url));
 }

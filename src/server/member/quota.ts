@@ -6,13 +6,13 @@
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { Replica } from "../replica/interface.ts";
 import { AlarmType } from "../state-machine/alarms.ts";
-import { ownCommand } from "../state-machine/command.ts";
+import { clusterCommand } from "../state-machine/command.ts";
 
-export class SpaceGuard {
+export class QuotaGuard {
   readonly #replica: Replica;
   readonly #quotaBytes: number;
   readonly #keyReserveBytes: number;
-  #raising = false;
+  #isRaisingAlarm = false;
 
   constructor(replica: Replica, quotaBytes: number, keyReserveBytes = 0) {
     this.#replica = replica;
@@ -24,17 +24,22 @@ export class SpaceGuard {
   check(bytes: number): void {
     const { liveBytes, keyCount } = this.#replica.keyspace;
     if (this.#quotaBytes === 0 || liveBytes + keyCount * this.#keyReserveBytes + bytes <= this.#quotaBytes) return;
-    this.#raise();
+    this.#raiseAlarm();
     throw etcdErrors.noSpace();
   }
 
-  #raise(): void {
+  #raiseAlarm(): void {
     const { memberId, keyspace } = this.#replica;
-    const raised = keyspace.alarms.list().some((one) => one.memberId === memberId && one.alarm === AlarmType.noSpace);
-    if (raised || this.#raising) return;
-    this.#raising = true;
-    this.#replica.propose(ownCommand({ type: "alarm", action: "activate", memberId, alarm: AlarmType.noSpace }), () => {
-      this.#raising = false;
-    });
+    const raised = keyspace.alarms
+      .list()
+      .some((entry) => entry.memberId === memberId && entry.alarm === AlarmType.noSpace);
+    if (raised || this.#isRaisingAlarm) return;
+    this.#isRaisingAlarm = true;
+    this.#replica.propose(
+      clusterCommand({ type: "alarm", action: "activate", memberId, alarm: AlarmType.noSpace }),
+      () => {
+        this.#isRaisingAlarm = false;
+      },
+    );
   }
 }

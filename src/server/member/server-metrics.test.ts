@@ -54,7 +54,7 @@ test("readiness fails without waiting for the read when the leader is lost or ab
       ({ name }) => name === "linearizable_read",
     );
     const inFlight = check?.run();
-    replica.become({ leader: 0n });
+    replica.setStatus({ leader: 0n });
     assert.equal(await inFlight, "etcdserver: leader changed");
     assert.equal(await check?.run(), "etcdserver: no leader");
   }));

@@ -11,10 +11,10 @@ import type { Address, Environment } from "../../environment.ts";
 import type { Encryption } from "../../shared/node/encryption.ts";
 import { amongListeners } from "../../shared/wire/urls.ts";
 import type { Replica } from "../replica/interface.ts";
-import { connectionsFor, descriptorLimit, turnedAway } from "./connection-limit.ts";
+import { createRejectionLogger, descriptorLimit, maxConnectionsPerPort } from "./connection-limit.ts";
 import { Gateway } from "./gateway.ts";
-import { type FrontDoor, type Method, openFrontDoor } from "./grpc-listener.ts";
-import { createHttpFront, type HttpFront } from "./http.ts";
+import { createGrpcListener, type GrpcListener, type Method } from "./grpc-listener.ts";
+import { createHttpListener, type HttpListener } from "./http.ts";
 import { HttpAccess } from "./http-access.ts";
 import { type ListenerPlan, planListeners } from "./listeners.ts";
 import { cgroupMemoryLimit } from "./memory-limit.ts";
@@ -41,7 +41,7 @@ export interface StartOptions {
   readonly encryption?: Encryption | null;
   readonly options?: ServerOptions;
   /** Opens one more door to the same calls, for a program that is in the same process. */
-  readonly beside?: (calls: CallTable) => SideDoor;
+  readonly extraListener?: (calls: CallTable) => ExtraListener;
 }
 
 /** What a door serves. */
@@ -51,7 +51,7 @@ export interface CallTable {
   readonly maxReceiveBytes: number;
 }
 
-export interface SideDoor {
+export interface ExtraListener {
   /** Takes no more calls, lets those under way finish for up to `drainMs`, then ends what is left. */
   close(drainMs: number): Promise<void>;
 }
@@ -80,7 +80,7 @@ export async function startServer(start: StartOptions): Promise<RunningServer> {
   const { view, metrics, limits } = table;
   const calls = { methods: table.methods, maxReceiveBytes: limits.maxRequestBytes + GRPC_OVERHEAD_BYTES };
   const maxUnreadBytes = options.maxUnreadBytes ?? Math.min(256 * 1024 * 1024, cgroupMemoryLimit() / 2);
-  const doorOptions = {
+  const listenerOptions = {
     clock: environment.clock,
     ...calls,
     maxConcurrentCalls: options.maxConcurrentStreams ?? 10_000,
@@ -89,7 +89,7 @@ export async function startServer(start: StartOptions): Promise<RunningServer> {
     keepaliveTimeoutMs: options.member?.grpcKeepaliveTimeoutMs || 20_000,
     minPingIntervalMs: options.member?.grpcKeepaliveMinTimeMs || 5_000,
   };
-  const looks = {
+  const statusOptions = {
     replica,
     view,
     metricsText: metrics.text,
@@ -97,8 +97,8 @@ export async function startServer(start: StartOptions): Promise<RunningServer> {
     healthFailed: metrics.healthFailed,
     checked: metrics.checked,
   };
-  const http = createHttpFront({
-    ...looks,
+  const http = createHttpListener({
+    ...statusOptions,
     client: {
       access: new HttpAccess(options.member),
       gateway:
@@ -107,23 +107,26 @@ export async function startServer(start: StartOptions): Promise<RunningServer> {
           : new Gateway({ clock: environment.clock, ...calls, maxUnreadBytes }),
     },
   });
-  const metricsHttp = createHttpFront({ ...looks, client: null });
-  const door = openFrontDoor({ ...doorOptions, http: httpListenOn.length === 0 ? http.serve : undefined });
-  const httpDoor = openFrontDoor({ ...doorOptions, methods: [], http: http.serve });
-  const metricsDoor = openFrontDoor({ ...doorOptions, methods: [], http: metricsHttp.serve });
+  const metricsHttp = createHttpListener({ ...statusOptions, client: null });
+  const grpcListener = createGrpcListener({
+    ...listenerOptions,
+    http: httpListenOn.length === 0 ? http.serve : undefined,
+  });
+  const http2Listener = createGrpcListener({ ...listenerOptions, methods: [], http: http.serve });
+  const metricsHttp2Listener = createGrpcListener({ ...listenerOptions, methods: [], http: metricsHttp.serve });
 
   const ports: SharedPort[] = [];
   const closePorts = async (): Promise<void> => {
     await Promise.all(ports.map((port) => port.close()));
   };
   const planned = [...listenOn, ...httpListenOn, ...metricsListenOn].map(({ address }) => address);
-  const maxConnections = options.maxConnections ?? connectionsFor(planned.length, descriptorLimit());
-  const full = turnedAway(environment, maxConnections);
+  const maxConnections = options.maxConnections ?? maxConnectionsPerPort(planned.length, descriptorLimit());
+  const onConnectionRejected = createRejectionLogger(environment, maxConnections);
   const reusePort = options.member?.socketReusePort ?? false;
   const serve = async (
     plans: readonly ListenerPlan[],
-    http2: FrontDoor,
-    http1: HttpFront | null,
+    http2: GrpcListener,
+    http1: HttpListener | null,
   ): Promise<Address[]> => {
     const first = ports.length;
     for (const { address, ...security } of plans) {
@@ -134,7 +137,7 @@ export async function startServer(start: StartOptions): Promise<RunningServer> {
           http1: (socket) => (http1 === null ? socket.destroy() : http1.accept(socket)),
           reusePort,
           maxConnections,
-          full,
+          onConnectionRejected,
         }),
       );
     }
@@ -143,26 +146,26 @@ export async function startServer(start: StartOptions): Promise<RunningServer> {
   let addresses: Address[];
   let metricsAddresses: Address[];
   try {
-    addresses = await serve(listenOn, door, httpListenOn.length === 0 ? http : null);
-    await serve(httpListenOn, httpDoor, http);
-    metricsAddresses = await serve(metricsListenOn, metricsDoor, metricsHttp);
+    addresses = await serve(listenOn, grpcListener, httpListenOn.length === 0 ? http : null);
+    await serve(httpListenOn, http2Listener, http);
+    metricsAddresses = await serve(metricsListenOn, metricsHttp2Listener, metricsHttp);
   } catch (error) {
     table.refuse();
     await table.close();
-    await Promise.all([closePorts(), door.close(0), httpDoor.close(0), metricsDoor.close(0)]);
+    await Promise.all([closePorts(), grpcListener.close(0), http2Listener.close(0), metricsHttp2Listener.close(0)]);
     throw error;
   }
-  const beside = start.beside?.(calls) ?? null;
+  const extraListener = start.extraListener?.(calls) ?? null;
   let closing: Promise<void> | null = null;
   return {
     addresses,
     metricsAddresses,
     close(drainMs = DRAIN_MS) {
       closing ??= (async () => {
-        const taken = closePorts();
+        const portsClosed = closePorts();
         table.refuse();
-        const doors = [door, httpDoor, metricsDoor, http, metricsHttp, beside];
-        await Promise.all([taken, ...doors.map((each) => each?.close(drainMs))]);
+        const listeners = [grpcListener, http2Listener, metricsHttp2Listener, http, metricsHttp, extraListener];
+        await Promise.all([portsClosed, ...listeners.map((listener) => listener?.close(drainMs))]);
         await table.close();
       })();
       return closing;

@@ -39,10 +39,10 @@ export interface ServiceContext {
 }
 
 /** What a command did. */
-export type Done = Exclude<CommandResult, { type: "error" }>;
+export type CommandSuccess = Exclude<CommandResult, { type: "error" }>;
 
 /** Resolves when a command is carried out. */
-export function execute(replica: Replica, command: Uint8Array, options?: ProposeOptions): Promise<Done> {
+export function execute(replica: Replica, command: Uint8Array, options?: ProposeOptions): Promise<CommandSuccess> {
   return new Promise((resolve, reject) => {
     replica.propose(command, (result) => (result.type === "error" ? reject(result.error) : resolve(result)), options);
   });

@@ -56,10 +56,10 @@ test("the first bytes decide, and whoever gets the connection reads it from its 
 });
 
 test("a connection that says nothing, or not enough, is closed", async () => {
-  await withPort({ silenceMs: 20 }, async (port) => {
-    for (const said of ["", "PRI"]) {
+  await withPort({ detectionTimeoutMs: 20 }, async (port) => {
+    for (const prefix of ["", "PRI"]) {
       const socket = await open(port);
-      if (said !== "") socket.write(said);
+      if (prefix !== "") socket.write(prefix);
       socket.resume();
       await once(socket, "close");
     }
@@ -72,7 +72,7 @@ test("connections above the limit are closed, and room that becomes free is used
   const options = {
     http1: (socket: Socket) => void held.push(socket),
     maxConnections: 2,
-    full: () => void turnedAway++,
+    onConnectionRejected: () => void turnedAway++,
   };
   await withPort(options, async (port) => {
     const first = await open(port);

@@ -15,10 +15,10 @@ import { addressText } from "../../shared/wire/urls.ts";
 /** What an HTTP/2 client sends first (RFC 9113 §3.4). No HTTP/1.1 method begins like this. */
 const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 /** So much of it decides. */
-const DECIDING_BYTES = 4;
+const DETECTION_BYTES = 4;
 /** The first byte of a TLS handshake record. */
 const TLS_HANDSHAKE = 0x16;
-const SILENCE_MS = 10_000;
+const DETECTION_TIMEOUT_MS = 10_000;
 
 export interface SharedPortOptions {
   readonly http2: (socket: Socket) => void;
@@ -32,9 +32,9 @@ export interface SharedPortOptions {
   /** Connections open at once on this port; more are closed at once. */
   readonly maxConnections: number;
   /** One more was closed for that. */
-  readonly full?: () => void;
+  readonly onConnectionRejected?: () => void;
   /** A connection that has not said by then what it is, is closed; 10 s unless given. */
-  readonly silenceMs?: number;
+  readonly detectionTimeoutMs?: number;
 }
 
 export interface SharedPort {
@@ -52,7 +52,7 @@ export async function listen(address: Address, options: SharedPortOptions): Prom
     // A handshake can finish after the port has closed.
     if (!server.listening) return void socket.destroy();
     undecided.add(socket);
-    sortOut(socket, options, () => undecided.delete(socket), startTls);
+    dispatchByProtocol(socket, options, () => undecided.delete(socket), startTls);
   };
   const secure = options.encryption?.createServer(settings, accept);
   const server =
@@ -60,7 +60,7 @@ export async function listen(address: Address, options: SharedPortOptions): Prom
       ? createServer(settings, (socket) => accept(socket, secure && (() => secure.emit("connection", socket))))
       : secure;
   server.maxConnections = options.maxConnections;
-  server.on("drop", () => options.full?.());
+  server.on("drop", () => options.onConnectionRejected?.());
   const close = async (): Promise<void> => {
     for (const socket of undecided) socket.destroy();
     // Does not wait for open connections: their owners end them.
@@ -71,31 +71,36 @@ export async function listen(address: Address, options: SharedPortOptions): Prom
     return { address: await bind(server, address, options.reusePort), close };
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    const why =
+    const reason =
       code === "EADDRINUSE" ? "the port is in use: stop the process that uses it, or choose another port" : message;
-    const what = `cannot listen for clients on ${addressText(address)}: ${why}`;
-    throw new QuorateError("LISTEN", GrpcStatus.unavailable, what, { cause });
+    const description = `cannot listen for clients on ${addressText(address)}: ${reason}`;
+    throw new QuorateError("LISTEN", GrpcStatus.unavailable, description, { cause });
   }
 }
 
-function sortOut(socket: Socket, options: SharedPortOptions, decided: () => void, startTls?: () => void): void {
+function dispatchByProtocol(
+  socket: Socket,
+  options: SharedPortOptions,
+  onDone: () => void,
+  startTls?: () => void,
+): void {
   let seen: Buffer = Buffer.alloc(0);
   const drop = (): void => {
     socket.destroy();
   };
-  socket.setTimeout(options.silenceMs ?? SILENCE_MS, drop);
+  socket.setTimeout(options.detectionTimeoutMs ?? DETECTION_TIMEOUT_MS, drop);
   socket.on("error", drop);
-  socket.once("close", decided);
-  const look = (): void => {
+  socket.once("close", onDone);
+  const onReadable = (): void => {
     const chunk: Buffer | null = socket.read();
     if (chunk === null) return;
     seen = seen.length === 0 ? chunk : Buffer.concat([seen, chunk]);
-    const known = Math.min(seen.length, DECIDING_BYTES);
-    const isHttp2 = seen.subarray(0, known).equals(HTTP2_PREFACE.subarray(0, known));
-    if (isHttp2 && known < DECIDING_BYTES) return;
-    socket.off("readable", look);
-    socket.off("close", decided);
-    decided();
+    const prefixLength = Math.min(seen.length, DETECTION_BYTES);
+    const isHttp2 = seen.subarray(0, prefixLength).equals(HTTP2_PREFACE.subarray(0, prefixLength));
+    if (isHttp2 && prefixLength < DETECTION_BYTES) return;
+    socket.off("readable", onReadable);
+    socket.off("close", onDone);
+    onDone();
     socket.setTimeout(0);
     socket.off("timeout", drop);
     socket.unshift(seen);
@@ -104,5 +109,5 @@ function sortOut(socket: Socket, options: SharedPortOptions, decided: () => void
     else options.http1(socket);
     socket.off("error", drop);
   };
-  socket.on("readable", look);
+  socket.on("readable", onReadable);
 }

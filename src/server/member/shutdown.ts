@@ -6,9 +6,9 @@ import type { GroupReplica } from "../replica/replica.ts";
 import type { RunningServer } from "./server.ts";
 
 /** How long a leader waits for a successor before it stops anyway. */
-const HAND_OVER_MS = 3_000;
+const LEADERSHIP_TRANSFER_TIMEOUT_MS = 3_000;
 
-interface Running {
+interface MemberComponents {
   readonly server: Pick<RunningServer, "close">;
   readonly replica: Pick<GroupReplica, "stop">;
   readonly transport: Pick<PeerTransport, "close">;
@@ -16,20 +16,20 @@ interface Running {
 }
 
 /** Lets another member take over first if this one leads, so that nobody has to notice its absence. */
-export async function handOver(
+export async function transferLeadershipIfLeader(
   replica: Pick<GroupReplica, "status" | "transferLeadership">,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<void> {
   const { engine } = replica.status();
   if (engine.role !== "leader" || engine.membership.voters.length < 2) return;
-  const late = new Promise<void>((resolve) => clock.after(HAND_OVER_MS, resolve));
-  const handedOver = replica
+  const timeout = new Promise<void>((resolve) => clock.after(LEADERSHIP_TRANSFER_TIMEOUT_MS, resolve));
+  const transferred = replica
     .transferLeadership(0n)
     .catch((error: unknown) => logger.warn({ error: String(error) }, `leadership transfer failed: ${String(error)}`));
-  await Promise.race([handedOver, late]);
+  await Promise.race([transferred, timeout]);
 }
 
-export async function shutDown({ server, replica, transport, storage }: Running): Promise<void> {
+export async function shutDown({ server, replica, transport, storage }: MemberComponents): Promise<void> {
   await server.close();
   await stopReplica(replica, storage);
   await transport.close();

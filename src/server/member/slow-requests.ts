@@ -17,7 +17,7 @@ export function logSlowRequests(
   return {
     kind: "unary",
     path,
-    handle(request, call, answer) {
+    handle(request, call, respond) {
       const startedAt = clock.now();
       const requestBytes = request.length;
       method.handle(request, call, (error, response) => {
@@ -29,7 +29,7 @@ export function logSlowRequests(
           // Log alerts written for etcd match this text.
           logger.warn({ ...fields, ...outcome }, "request stats");
         }
-        answer(error, response);
+        respond(error, response);
       });
     },
   };

@@ -3,13 +3,13 @@ import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { rangeRequest } from "../../shared/wire/range-request.ts";
 import { AuthOperation } from "../state-machine/auth/change.ts";
-import { ownCommand } from "../state-machine/command.ts";
+import { clusterCommand } from "../state-machine/command.ts";
 import { Keyspace, KeyspaceLoader } from "../state-machine/keyspace.ts";
 import { type SnapshotHeader, snapshotPieces } from "./snapshot-file.ts";
 
 function put(keyspace: Keyspace, key: string, value: string): void {
   const request = { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
-  keyspace.apply(ownCommand({ type: "put", request }));
+  keyspace.apply(clusterCommand({ type: "put", request }));
 }
 
 /** Checks the framing, and loads the result. */
@@ -53,7 +53,7 @@ test("writes and compactions during the download do not change it", () => {
   const before = history(keyspace);
   const saved = roundTrip(keyspace, () => {
     for (let i = 0; i < 12; i++) put(keyspace, `k${i}`, "later");
-    keyspace.apply(ownCommand({ type: "compact", revision: keyspace.revision }));
+    keyspace.apply(clusterCommand({ type: "compact", revision: keyspace.revision }));
     keyspace.sweep(1_000);
   });
   assert.equal(saved.revision, 31);
@@ -63,8 +63,10 @@ test("writes and compactions during the download do not change it", () => {
 test("the file has the users, but neither alarms nor the cluster's token secret", () => {
   const keyspace = new Keyspace();
   for (const operation of [AuthOperation.userAdd, AuthOperation.userGrantRole, AuthOperation.enable])
-    keyspace.apply(ownCommand({ type: "auth", change: { operation, user: "root", role: "root", secret: "original" } }));
-  keyspace.apply(ownCommand({ type: "alarm", action: "activate", memberId: 1n, alarm: 2 }));
+    keyspace.apply(
+      clusterCommand({ type: "auth", change: { operation, user: "root", role: "root", secret: "original" } }),
+    );
+  keyspace.apply(clusterCommand({ type: "alarm", action: "activate", memberId: 1n, alarm: 2 }));
   const { auth, alarms } = roundTrip(keyspace);
   assert.deepEqual([auth.isEnabled, auth.passwordOf("root"), alarms.list()], [true, "original", []]);
   assert.match(auth.secret, /^[\w-]{43}$/);

@@ -51,7 +51,7 @@ export function* snapshotPieces(
   const { revision, keyCount: keys } = keyspace;
   const image = keyspace.freeze();
   let imageBytes = 0;
-  for (const chunk of image.chunks(PIECE_BYTES, portable)) {
+  for (const chunk of image.chunks(PIECE_BYTES, toPortableState)) {
     imageBytes += chunk.length;
     yield null;
   }
@@ -78,7 +78,7 @@ export function* snapshotPieces(
     return { blob, remaining };
   };
   // No yield between the passes: the image pins its history only while it is being read.
-  for (let chunk of image.chunks(PIECE_BYTES, portable)) {
+  for (let chunk of image.chunks(PIECE_BYTES, toPortableState)) {
     while (chunk.length > 0) {
       const part = chunk.subarray(0, PIECE_BYTES - filled);
       piece.set(part, filled);
@@ -92,7 +92,7 @@ export function* snapshotPieces(
 }
 
 /** Omits what belongs to this cluster. With its token secret, any reader of the file could log in to it as root. */
-function portable({ auth }: ImageState): ImageState {
+function toPortableState({ auth }: ImageState): ImageState {
   return {
     members: [],
     removedMembers: [],

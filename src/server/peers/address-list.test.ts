@@ -4,7 +4,7 @@ import fc from "fast-check";
 import type { Address } from "../../environment.ts";
 import { decodeAddresses, encodeAddresses, MAX_ADDRESSES } from "./address-list.ts";
 import { crc32 } from "./checksum.ts";
-import { decodeHello, encodeHello, GreetingReader, type Hello } from "./handshake.ts";
+import { decodeHello, encodeHello, HandshakeReader, type Hello } from "./handshake.ts";
 
 const anyAddress: fc.Arbitrary<Address> = fc.record(
   {
@@ -17,16 +17,16 @@ const anyAddress: fc.Arbitrary<Address> = fc.record(
   },
   { noNullPrototype: true },
 );
-const room = 1_000;
+const maxBytes = 1_000;
 const hello: Hello = { oldestVersion: 1, newestVersion: 1, clusterId: 0xc1n, from: 1n, to: 2n, nonce: 0x11n };
 
-function at(host: string, port = 2380): Address {
+function addressOf(host: string, port = 2380): Address {
   return { host, port };
 }
 
 function bodyOf(greeting: Uint8Array): Uint8Array {
-  const progress = new GreetingReader(crc32).push(greeting);
-  assert.ok(progress.is === "complete");
+  const progress = new HandshakeReader(crc32).push(greeting);
+  assert.ok(progress.type === "complete");
   return progress.body;
 }
 
@@ -36,23 +36,31 @@ suite("addresses in a hello", () => {
       fc.property(
         fc.array(anyAddress, { minLength: 1, maxLength: 3 }),
         fc.uint8Array({ maxLength: 9 }),
-        (told, later) => {
-          assert.deepEqual(decodeAddresses(Buffer.concat([encodeAddresses(told, room), later])), told);
+        (addresses, trailing) => {
+          assert.deepEqual(decodeAddresses(Buffer.concat([encodeAddresses(addresses, maxBytes), trailing])), addresses);
         },
       ),
     );
   });
 
   test("are not told where they lead nowhere", () => {
-    const useless = [at("0.0.0.0"), at("::"), at(""), at("a b"), at("h\u00f6st"), at("x", 0), at("x", 65_536)];
-    assert.equal(encodeAddresses(useless, room).length, 0);
-    assert.deepEqual(decodeAddresses(encodeAddresses([...useless, at("m1")], room)), [at("m1")]);
+    const useless = [
+      addressOf("0.0.0.0"),
+      addressOf("::"),
+      addressOf(""),
+      addressOf("a b"),
+      addressOf("h\u00f6st"),
+      addressOf("x", 0),
+      addressOf("x", 65_536),
+    ];
+    assert.equal(encodeAddresses(useless, maxBytes).length, 0);
+    assert.deepEqual(decodeAddresses(encodeAddresses([...useless, addressOf("m1")], maxBytes)), [addressOf("m1")]);
   });
 
   test("are bounded in number and size on the way out", () => {
-    const many = Array.from({ length: 20 }, (_, i) => at(`m${i}`));
-    assert.deepEqual(decodeAddresses(encodeAddresses(many, room)), many.slice(0, MAX_ADDRESSES));
-    const long = Array.from({ length: MAX_ADDRESSES }, (_, i) => at(`${i}${"x".repeat(252)}`));
+    const many = Array.from({ length: 20 }, (_, i) => addressOf(`m${i}`));
+    assert.deepEqual(decodeAddresses(encodeAddresses(many, maxBytes)), many.slice(0, MAX_ADDRESSES));
+    const long = Array.from({ length: MAX_ADDRESSES }, (_, i) => addressOf(`${i}${"x".repeat(252)}`));
     const bytes = encodeHello({ ...hello, addresses: long }, crc32);
     assert.deepEqual(
       decodeHello(bodyOf(bytes))?.addresses,
@@ -67,7 +75,7 @@ suite("addresses in a hello", () => {
       return Uint8Array.from([count, ...pieces.flat()]);
     };
     const good: [number, string] = [2380, "m1"];
-    assert.deepEqual(decodeAddresses(raw(1, good)), [at("m1")]);
+    assert.deepEqual(decodeAddresses(raw(1, good)), [addressOf("m1")]);
     assert.deepEqual(decodeAddresses(raw(9, ...Array.from({ length: 9 }, () => good))), [], "more than are allowed");
     assert.deepEqual(decodeAddresses(raw(2, good)), [], "fewer than announced");
     assert.deepEqual(decodeAddresses(raw(1, good).subarray(0, 5)), [], "cut off");
@@ -79,7 +87,7 @@ suite("addresses in a hello", () => {
       [1, "\u001b[31m"],
       [1, "m/1"],
     ];
-    assert.deepEqual(decodeAddresses(raw(7, ...bad, good)), [at("m1")], "no addresses are left out");
+    assert.deepEqual(decodeAddresses(raw(7, ...bad, good)), [addressOf("m1")], "no addresses are left out");
   });
 
   test("any bytes are survived", () => {
@@ -95,12 +103,12 @@ suite("addresses in a hello", () => {
 
   test("are passed over by a reader that does not know them, and may be missing", () => {
     const bare = bodyOf(encodeHello(hello, crc32));
-    const told = bodyOf(encodeHello({ ...hello, addresses: [at("m1")] }, crc32));
-    assert.deepEqual(told.subarray(0, bare.length), bare);
+    const withAddresses = bodyOf(encodeHello({ ...hello, addresses: [addressOf("m1")] }, crc32));
+    assert.deepEqual(withAddresses.subarray(0, bare.length), bare);
     assert.deepEqual(decodeHello(bare), hello);
     assert.deepEqual(decodeHello(bare.subarray(0, 36)), hello, "as a version wrote it that did not know of them");
-    assert.deepEqual(decodeHello(told), { ...hello, addresses: [at("m1")] });
-    const back = { ...hello, inReturn: true, addresses: [at("m1")] };
+    assert.deepEqual(decodeHello(withAddresses), { ...hello, addresses: [addressOf("m1")] });
+    const back = { ...hello, isDialBack: true, addresses: [addressOf("m1")] };
     assert.deepEqual(decodeHello(bodyOf(encodeHello(back, crc32))), back);
   });
 });

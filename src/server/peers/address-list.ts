@@ -12,7 +12,7 @@ import type { Address } from "../../environment.ts";
 export const MAX_ADDRESSES = 8;
 
 const COUNT_BYTES = 1;
-const HEAD_BYTES = 3;
+const ENTRY_HEADER_BYTES = 3;
 /** A name, an IPv4 or an IPv6 address (with its zone), without brackets; not longer than a name in the DNS can be. */
 const HOST = /^[\w.:%-]{1,253}$/;
 /** "Any address of this machine": good to listen on, nothing to connect to. */
@@ -24,34 +24,34 @@ function canBeDialled({ host, port }: Address): boolean {
 
 /** As many of those that can be dialled as fit into `maxBytes`; without any, nothing at all. */
 export function encodeAddresses(addresses: readonly Address[], maxBytes: number): Uint8Array {
-  const told: Address[] = [];
+  const included: Address[] = [];
   let size = COUNT_BYTES;
   for (const address of addresses) {
-    const more = HEAD_BYTES + address.host.length;
-    if (!canBeDialled(address) || told.length === MAX_ADDRESSES || size + more > maxBytes) continue;
-    told.push(address);
-    size += more;
+    const entryBytes = ENTRY_HEADER_BYTES + address.host.length;
+    if (!canBeDialled(address) || included.length === MAX_ADDRESSES || size + entryBytes > maxBytes) continue;
+    included.push(address);
+    size += entryBytes;
   }
-  if (told.length === 0) return new Uint8Array(0);
+  if (included.length === 0) return new Uint8Array(0);
   const bytes = new Uint8Array(size);
   const view = new DataView(bytes.buffer);
-  bytes[0] = told.length;
-  let at = COUNT_BYTES;
-  for (const { host, port } of told) {
-    view.setUint16(at, port, true);
-    bytes[at + 2] = host.length;
-    at += HEAD_BYTES;
-    for (let i = 0; i < host.length; i++) bytes[at + i] = host.charCodeAt(i);
-    at += host.length;
+  bytes[0] = included.length;
+  let offset = COUNT_BYTES;
+  for (const { host, port } of included) {
+    view.setUint16(offset, port, true);
+    bytes[offset + 2] = host.length;
+    offset += ENTRY_HEADER_BYTES;
+    for (let i = 0; i < host.length; i++) bytes[offset + i] = host.charCodeAt(i);
+    offset += host.length;
   }
   return bytes;
 }
 
 /** The length of the list at the start of `bytes`, including its count. */
 export function addressListBytes(bytes: Uint8Array): number {
-  let at = COUNT_BYTES;
-  for (let left = bytes[0] ?? 0; left > 0; left--) at += HEAD_BYTES + (bytes[at + 2] ?? 0);
-  return at;
+  let offset = COUNT_BYTES;
+  for (let left = bytes[0] ?? 0; left > 0; left--) offset += ENTRY_HEADER_BYTES + (bytes[offset + 2] ?? 0);
+  return offset;
 }
 
 /** Those that can be dialled; none if the bytes are no list. What is behind the list is passed over. */
@@ -60,13 +60,13 @@ export function decodeAddresses(bytes: Uint8Array): Address[] {
   if (count > MAX_ADDRESSES) return [];
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const addresses: Address[] = [];
-  for (let at = COUNT_BYTES; addresses.length < count; ) {
-    if (at + HEAD_BYTES > bytes.length) return [];
-    const port = view.getUint16(at, true);
-    const end = at + HEAD_BYTES + view.getUint8(at + 2);
+  for (let offset = COUNT_BYTES; addresses.length < count; ) {
+    if (offset + ENTRY_HEADER_BYTES > bytes.length) return [];
+    const port = view.getUint16(offset, true);
+    const end = offset + ENTRY_HEADER_BYTES + view.getUint8(offset + 2);
     if (end > bytes.length) return [];
-    addresses.push({ host: String.fromCharCode(...bytes.subarray(at + HEAD_BYTES, end)), port });
-    at = end;
+    addresses.push({ host: String.fromCharCode(...bytes.subarray(offset + ENTRY_HEADER_BYTES, end)), port });
+    offset = end;
   }
   return addresses.filter(canBeDialled);
 }

@@ -1,36 +1,36 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 } from "./checksum.ts";
-import { decodeHello, encodeHello, GreetingReader } from "./handshake.ts";
+import { decodeHello, encodeHello, HandshakeReader } from "./handshake.ts";
 import { text } from "./testing/member.ts";
-import { pair } from "./testing/world.ts";
+import { startPair } from "./testing/world.ts";
 import { FrameKind } from "./transport.ts";
 
 test("a hello carries the bootstrap ID with and without addresses", () => {
   for (const addresses of [{}, { addresses: [{ host: "m1", port: 1 }] }]) {
     const ids = { clusterId: 1n, from: 2n, to: 3n, nonce: 4n, bootstrapId: 2n ** 64n - 1n };
     const hello = { oldestVersion: 1, newestVersion: 1, ...ids, ...addresses };
-    const greeting = new GreetingReader(crc32).push(encodeHello(hello, crc32));
-    assert.ok(greeting.is === "complete");
+    const greeting = new HandshakeReader(crc32).push(encodeHello(hello, crc32));
+    assert.ok(greeting.type === "complete");
     assert.deepEqual(decodeHello(greeting.body), hello);
   }
 });
 
 test("links stay up while members learn the same bootstrap ID", async () => {
-  const w = await pair();
+  const w = await startPair();
   for (const member of [w.a, w.b]) {
     member.events.length = 0;
     member.transport.setBootstrapId(7n);
-    await w.pass(5_000);
+    await w.advance(5_000);
   }
   assert.deepEqual([...w.a.events, ...w.b.events, ...w.a.frames, ...w.b.frames], []);
   await w.close();
 });
 
 test("linked members that learn different bootstrap IDs exchange no further frame", async () => {
-  const w = await pair();
+  const w = await startPair();
   w.a.transport.setBootstrapId(7n);
-  await w.pass(100);
+  await w.advance(100);
   w.b.transport.setBootstrapId(8n);
   const directions = [
     [w.a, w.b],
@@ -40,7 +40,7 @@ test("linked members that learn different bootstrap IDs exchange no further fram
     from.transport.send(to.id, 0, FrameKind.engine, text("vote"), false);
     from.transport.flush();
   }
-  await w.pass(5_000);
+  await w.advance(5_000);
   for (const [from, to] of directions) {
     assert.deepEqual(to.frames, []);
     assert.match(from.transport.link(to.id)?.lastError ?? "", /wrong cluster: bootstrap ID/);

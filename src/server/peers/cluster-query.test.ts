@@ -1,40 +1,40 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { inquire, MAX_DESCRIPTION_BYTES } from "./cluster-query.ts";
+import { MAX_DESCRIPTION_BYTES, queryCluster } from "./cluster-query.ts";
 import { addressOf, portOf, seededRandom } from "./testing/member.ts";
-import { type World, world } from "./testing/world.ts";
+import { createWorld, type World } from "./testing/world.ts";
 
-async function ask(w: World, id: bigint): Promise<Uint8Array | Error> {
+async function query(w: World, id: bigint): Promise<Uint8Array | Error> {
   const environment = { ...w.environmentAt(9), random: seededRandom(9) };
-  const asked = inquire(environment, addressOf(portOf(id)), 500).catch((error: Error) => error);
-  await w.pass(1_000);
-  return await asked;
+  const result = queryCluster(environment, addressOf(portOf(id)), 500).catch((error: Error) => error);
+  await w.advance(1_000);
+  return await result;
 }
 
 test("somebody without an identity learns what the member says of its cluster", async () => {
   for (const size of [0, 1, 100_000]) {
-    const w = world();
+    const w = createWorld();
     const description = new Uint8Array(size).fill(7);
     await w.start({ id: 1n, describe: () => description });
-    assert.deepEqual(await ask(w, 1n), description);
+    assert.deepEqual(await query(w, 1n), description);
     await w.close();
   }
 });
 
 test("the one who asks is no peer: no frames, no link, no events", async () => {
-  const w = world();
+  const w = createWorld();
   const member = await w.start({ id: 1n, describe: () => new Uint8Array(3) });
-  await ask(w, 1n);
+  await query(w, 1n);
   assert.deepEqual([member.events, member.frames], [[], []]);
   await w.close();
 });
 
 test("where nobody listens, or somebody says too much, the answer is an error that names the address", async () => {
-  const w = world();
-  const nobody = await ask(w, 5n);
-  assert(nobody instanceof Error);
+  const w = createWorld();
+  const unreachable = await query(w, 5n);
+  assert(unreachable instanceof Error);
   await w.start({ id: 2n, describe: () => new Uint8Array(MAX_DESCRIPTION_BYTES + 1) });
-  const tooMuch = await ask(w, 2n);
+  const tooMuch = await query(w, 2n);
   assert(tooMuch instanceof Error);
   assert.match(
     tooMuch.message,
@@ -44,9 +44,9 @@ test("where nobody listens, or somebody says too much, the answer is an error th
 });
 
 test("a port that accepts and says nothing is given up in time", async () => {
-  const w = world();
+  const w = createWorld();
   await w.environmentAt(portOf(3n)).network.listen(addressOf(portOf(3n)), () => {});
-  const silent = await ask(w, 3n);
+  const silent = await query(w, 3n);
   assert(silent instanceof Error);
   assert.match(silent.message, /no response within 500 ms/);
 });

@@ -11,19 +11,26 @@ import type { Address, Connection, Environment } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { addressText } from "../../shared/wire/urls.ts";
 import { type Checksum, crc32 } from "./checksum.ts";
-import { AnswerCode, decodeAnswer, encodeHello, GreetingReader, type Hello, PROTOCOL_VERSION } from "./handshake.ts";
+import {
+  decodeHandshakeResponse,
+  encodeHello,
+  HandshakeCode,
+  HandshakeReader,
+  type Hello,
+  PROTOCOL_VERSION,
+} from "./handshake.ts";
 
 /** The longest description that is asked for or given. */
 export const MAX_DESCRIPTION_BYTES: number = 1 << 20;
 const LENGTH_BYTES = 4;
 const CRC_BYTES = 4;
 
-export function isInquiry(hello: Hello): boolean {
+export function isClusterQuery(hello: Hello): boolean {
   return hello.from === 0n;
 }
 
 /** What follows the answer. */
-export function encodeDescribed(description: Uint8Array, checksum: Checksum): Uint8Array {
+export function encodeClusterDescription(description: Uint8Array, checksum: Checksum): Uint8Array {
   const bytes = new Uint8Array(LENGTH_BYTES + description.length + CRC_BYTES);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, description.length, true);
@@ -36,25 +43,29 @@ export function encodeDescribed(description: Uint8Array, checksum: Checksum): Ui
  * Asks who is behind an address.
  * @throws QuorateError INQUIRY if nobody answers in time, or not as a member does.
  */
-export async function inquire(
+export async function queryCluster(
   { network, clock, random }: Pick<Environment, "network" | "clock" | "random">,
   address: Address,
   timeoutMs: number,
   checksum: Checksum = crc32,
 ): Promise<Uint8Array> {
-  const where = addressText(address);
+  const target = addressText(address);
   const connection = await network.connect(address, timeoutMs);
   return await new Promise<Uint8Array>((resolve, reject) => {
     const fail = (problem: string): void => {
       timer.cancel();
       connection.destroy();
       reject(
-        new QuorateError("INQUIRY", GrpcStatus.unavailable, `cannot get cluster information from ${where}: ${problem}`),
+        new QuorateError(
+          "INQUIRY",
+          GrpcStatus.unavailable,
+          `cannot get cluster information from ${target}: ${problem}`,
+        ),
       );
     };
     const timer = clock.after(timeoutMs, () => fail(`no response within ${timeoutMs} ms`));
     connection.onClose((reason) => fail(reason?.message ?? "it closed the connection"));
-    read(connection, checksum, fail, (description) => {
+    readDescription(connection, checksum, fail, (description) => {
       timer.cancel();
       connection.destroy();
       resolve(description);
@@ -71,29 +82,29 @@ export async function inquire(
   });
 }
 
-function read(
+function readDescription(
   connection: Connection,
   checksum: Checksum,
   fail: (problem: string) => void,
   done: (description: Uint8Array) => void,
 ): void {
-  const greeting = new GreetingReader(checksum);
-  let described: Uint8Array | null = null;
+  const handshakeReader = new HandshakeReader(checksum);
+  let buffered: Uint8Array | null = null;
   connection.onData((chunk) => {
-    let more = chunk;
-    if (described === null) {
-      const progress = greeting.push(chunk);
-      if (progress.is === "incomplete") return;
-      if (progress.is === "foreign") return fail(progress.problem);
-      const answer = decodeAnswer(progress.body);
-      if (answer?.code !== AnswerCode.described) return fail(answer?.reason ?? "its response is too short");
-      described = new Uint8Array(0);
-      more = progress.rest;
+    let newBytes = chunk;
+    if (buffered === null) {
+      const progress = handshakeReader.push(chunk);
+      if (progress.type === "incomplete") return;
+      if (progress.type === "foreign") return fail(progress.problem);
+      const response = decodeHandshakeResponse(progress.body);
+      if (response?.code !== HandshakeCode.clusterInfo) return fail(response?.reason ?? "its response is too short");
+      buffered = new Uint8Array(0);
+      newBytes = progress.rest;
     }
-    const bytes = new Uint8Array(described.length + more.length);
-    bytes.set(described);
-    bytes.set(more, described.length);
-    described = bytes;
+    const bytes = new Uint8Array(buffered.length + newBytes.length);
+    bytes.set(buffered);
+    bytes.set(newBytes, buffered.length);
+    buffered = bytes;
     if (bytes.length < LENGTH_BYTES) return;
     const view = new DataView(bytes.buffer);
     const length = view.getUint32(0, true);

@@ -31,8 +31,8 @@ const anyFrames = fc.array(
 );
 
 /** Cuts `bytes` at the given places, in whatever order and number they come. */
-function cut(bytes: Uint8Array, places: readonly number[]): Uint8Array[] {
-  const ends = [...places.map((place) => place % (bytes.length + 1)), bytes.length].sort((a, b) => a - b);
+function split(bytes: Uint8Array, offsets: readonly number[]): Uint8Array[] {
+  const ends = [...offsets.map((offset) => offset % (bytes.length + 1)), bytes.length].sort((a, b) => a - b);
   let from = 0;
   return ends.map((end) => {
     const piece = bytes.subarray(from, end);
@@ -44,11 +44,11 @@ function cut(bytes: Uint8Array, places: readonly number[]): Uint8Array[] {
 suite("frames", () => {
   test("come out as they went in, however the stream is cut", () => {
     fc.assert(
-      fc.property(anyFrames, fc.array(fc.nat(), { maxLength: 20 }), (frames, places) => {
+      fc.property(anyFrames, fc.array(fc.nat(), { maxLength: 20 }), (frames, offsets) => {
         const received: Received[] = [];
         const reader = readerInto(received);
-        const stream = Buffer.concat(frames.map((one, i) => frame(one.kind, one.group, i, ...one.pieces)));
-        for (const chunk of cut(stream, places)) assert.equal(reader.push(chunk), null);
+        const stream = Buffer.concat(frames.map((input, i) => frame(input.kind, input.group, i, ...input.pieces)));
+        for (const chunk of split(stream, offsets)) assert.equal(reader.push(chunk), null);
         assert.deepEqual(
           received,
           frames.map(({ kind, group, pieces }) => ({ kind, group, payload: Array.from(Buffer.concat(pieces)) })),
@@ -116,9 +116,9 @@ suite("frames", () => {
 
   test("unknown kinds and flags are refused", () => {
     assert.match(readerInto([]).push(frame(77, 0, 0)) ?? "", /unknown kind 77/);
-    for (const at of [5, 6, 7]) {
+    for (const offset of [5, 6, 7]) {
       const bytes = frame(1, 0, 0);
-      bytes[at] = 1;
+      bytes[offset] = 1;
       assert.match(readerInto([]).push(bytes) ?? "", /unknown flags/);
     }
   });
@@ -152,7 +152,7 @@ test("payloads from borrowed chunks outlive them, and damage to a large payload 
   stream[stream.length - 9_000] = 255;
   const received: Uint8Array[] = [];
   const reader = new FrameReader(1 << 20, crc32, (_kind, _group, payload) => received.push(payload));
-  const problems = cut(stream, [30_000]).map((chunk) => {
+  const problems = split(stream, [30_000]).map((chunk) => {
     const problem = reader.push(chunk, true);
     chunk.fill(0);
     return problem;

@@ -21,7 +21,7 @@ const CHECKED_BYTES = 16;
 export const PING = 254;
 export const PONG = 255;
 
-const known: ReadonlySet<number> = new Set<number>([...Object.values(FrameKind), PING, PONG]);
+const KNOWN_KINDS: ReadonlySet<number> = new Set<number>([...Object.values(FrameKind), PING, PONG]);
 
 /** The header of a frame whose payload are `pieces`, `length` bytes together. */
 export function frameHeader(
@@ -32,35 +32,39 @@ export function frameHeader(
   length: number,
   checksum: Checksum,
 ): Uint8Array {
-  putUint32(checked, 0, length);
-  checked[4] = kind;
-  putUint32(checked, 8, group);
-  putUint32(checked, 12, sequence);
-  let crc = checksum(checked, 0);
+  putUint32(scratch, 0, length);
+  scratch[4] = kind;
+  putUint32(scratch, 8, group);
+  putUint32(scratch, 12, sequence);
+  let crc = checksum(scratch, 0);
   for (const piece of pieces) crc = cachedCrc32(checksum, piece, crc);
   const header = new Uint8Array(FRAME_HEADER_BYTES);
-  header.set(checked);
+  header.set(scratch);
   putUint32(header, CHECKED_BYTES, crc);
   return header;
 }
 
 /** What `frameHeader` works on: a view of part of a fresh array costs more than all the rest. */
-const checked = new Uint8Array(CHECKED_BYTES);
+const scratch = new Uint8Array(CHECKED_BYTES);
 
-function putUint32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value;
-  bytes[at + 1] = value >>> 8;
-  bytes[at + 2] = value >>> 16;
-  bytes[at + 3] = value >>> 24;
+function putUint32(bytes: Uint8Array, offset: number, value: number): void {
+  bytes[offset] = value;
+  bytes[offset + 1] = value >>> 8;
+  bytes[offset + 2] = value >>> 16;
+  bytes[offset + 3] = value >>> 24;
 }
 
-function uint32(bytes: Uint8Array, at: number): number {
+function uint32(bytes: Uint8Array, offset: number): number {
   return (
-    ((bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24)) >>> 0
+    ((bytes[offset] ?? 0) |
+      ((bytes[offset + 1] ?? 0) << 8) |
+      ((bytes[offset + 2] ?? 0) << 16) |
+      ((bytes[offset + 3] ?? 0) << 24)) >>>
+    0
   );
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 /**
  * Cuts frames out of the chunks of one direction of one connection.
@@ -72,11 +76,11 @@ export class FrameReader {
   readonly #checksum: Checksum;
   readonly #deliver: (kind: number, group: number, payload: Uint8Array) => void;
   readonly #header = new Uint8Array(FRAME_HEADER_BYTES);
-  readonly #checked = this.#header.subarray(0, CHECKED_BYTES);
+  readonly #checksummedBytes = this.#header.subarray(0, CHECKED_BYTES);
   /** How much of `#header` is there. */
   #headerBytes = 0;
   /** The payload of the frame that `#header` begins, when it spans chunks. */
-  #payload: Uint8Array = NOTHING;
+  #payload: Uint8Array = EMPTY;
   #payloadBytes = 0;
   #sequence = 0;
   #stopped = false;
@@ -94,7 +98,7 @@ export class FrameReader {
   /** Delivers nothing any more, not even what is left of the chunk at hand. */
   stop(): void {
     this.#stopped = true;
-    this.#payload = NOTHING;
+    this.#payload = EMPTY;
   }
 
   /**
@@ -102,43 +106,43 @@ export class FrameReader {
    * @param borrowed the chunk's memory is reused after this call, so payloads are copied out of it
    */
   push(chunk: Uint8Array, borrowed = false): string | null {
-    let at = 0;
+    let offset = 0;
     while (!this.#stopped) {
       if (this.#headerBytes < FRAME_HEADER_BYTES) {
         while (this.#headerBytes < FRAME_HEADER_BYTES) {
-          if (at === chunk.length) return null;
-          this.#header[this.#headerBytes++] = chunk[at++] as number;
+          if (offset === chunk.length) return null;
+          this.#header[this.#headerBytes++] = chunk[offset++] as number;
         }
-        const problem = this.#inspectHeader();
-        if (problem !== null) return this.#break(problem);
+        const problem = this.#validateHeader();
+        if (problem !== null) return this.#fail(problem);
       }
       const length = uint32(this.#header, 0);
       let payload: Uint8Array;
-      if (!borrowed && this.#payloadBytes === 0 && chunk.length - at >= length) {
-        payload = chunk.subarray(at, at + length);
-        at += length;
+      if (!borrowed && this.#payloadBytes === 0 && chunk.length - offset >= length) {
+        payload = chunk.subarray(offset, offset + length);
+        offset += length;
       } else {
         if (this.#payload.length === 0) this.#payload = allocate(length);
-        const part = chunk.subarray(at, at + length - this.#payloadBytes);
+        const part = chunk.subarray(offset, offset + length - this.#payloadBytes);
         this.#payload.set(part, this.#payloadBytes);
         this.#payloadBytes += part.length;
-        at += part.length;
+        offset += part.length;
         if (this.#payloadBytes < length) return null;
         payload = markImmutable(this.#payload);
       }
       const problem = this.#finishFrame(payload);
-      if (problem !== null) return this.#break(problem);
+      if (problem !== null) return this.#fail(problem);
     }
     return null;
   }
 
-  #inspectHeader(): string | null {
+  #validateHeader(): string | null {
     const header = this.#header;
     const length = uint32(header, 0);
     const kind = header[4] ?? 0;
     const sequence = uint32(header, 12);
     if (length > this.#maxFrameBytes) return `a frame of ${length} bytes, above the limit of ${this.#maxFrameBytes}`;
-    if (!known.has(kind)) return `a frame of the unknown kind ${kind}`;
+    if (!KNOWN_KINDS.has(kind)) return `a frame of the unknown kind ${kind}`;
     if (header[5] !== 0 || header[6] !== 0 || header[7] !== 0) return "a frame with unknown flags";
     if (sequence !== this.#sequence) {
       return `frame ${sequence} when ${this.#sequence} was expected: frames were lost or repeated`;
@@ -148,17 +152,17 @@ export class FrameReader {
 
   #finishFrame(payload: Uint8Array): string | null {
     const header = this.#header;
-    const crc = cachedCrc32(this.#checksum, payload, this.#checksum(this.#checked, 0));
+    const crc = cachedCrc32(this.#checksum, payload, this.#checksum(this.#checksummedBytes, 0));
     if (crc !== uint32(header, 16)) return `frame ${this.#sequence} is damaged: its checksum does not match`;
     this.#sequence = (this.#sequence + 1) >>> 0;
     this.#headerBytes = 0;
-    this.#payload = NOTHING;
+    this.#payload = EMPTY;
     this.#payloadBytes = 0;
     this.#deliver(header[4] ?? 0, uint32(header, 8), payload);
     return null;
   }
 
-  #break(problem: string): string {
+  #fail(problem: string): string {
     this.stop();
     return problem;
   }

@@ -19,21 +19,21 @@ import type { Checksum } from "./checksum.ts";
 export const PROTOCOL_VERSION = { oldest: 1, newest: 1 } as const;
 
 const MAGIC = new TextEncoder().encode("QUORATE\0");
-const LENGTH_AT = 8;
-const BODY_AT = 10;
+const LENGTH_OFFSET = 8;
+const BODY_OFFSET = 10;
 const CRC_BYTES = 4;
 const HELLO_BYTES = 36;
 const FLAGS_BYTES = 1;
-const IN_RETURN = 1;
+const DIAL_BACK = 1;
 const HAS_BOOTSTRAP_ID = 2;
 const BOOTSTRAP_ID_BYTES = 8;
-const ANSWER_BYTES = 28;
+const RESPONSE_BYTES = 28;
 /** A body is far smaller; whoever announces more is no peer. */
 const MAX_BODY_BYTES = 1024;
 const MAX_REASON_BYTES = 512;
 
 /** How a hello is answered. The numbers are part of the wire format. */
-export const AnswerCode = {
+export const HandshakeCode = {
   accepted: 0,
   /** There is no version that both speak. */
   wrongVersion: 1,
@@ -45,11 +45,11 @@ export const AnswerCode = {
   /** As many members as allowed are connected that are not (yet) in the member list. */
   tooManyUnknown: 5,
   /** Not a peer but somebody who asks which cluster this is: a description follows (`cluster-query.ts`). */
-  described: 6,
+  clusterInfo: 6,
   /** Who says hello was removed from the cluster, for good. */
   removed: 7,
 } as const;
-export type AnswerCode = (typeof AnswerCode)[keyof typeof AnswerCode];
+export type HandshakeCode = (typeof HandshakeCode)[keyof typeof HandshakeCode];
 
 export interface Hello {
   readonly oldestVersion: number;
@@ -59,14 +59,14 @@ export interface Hello {
   readonly to: MemberId;
   readonly nonce: bigint;
   /** Its sender dials only because the other one is connected to it: so that two do not keep each other for ever. */
-  readonly inReturn?: boolean;
+  readonly isDialBack?: boolean;
   /** Where its sender can be reached; missing: it does not say (an older version, or nobody that listens). */
   readonly addresses?: readonly Address[];
   /** 0n: the sender does not know it yet. Missing: the sender is of command format 1. */
   readonly bootstrapId?: bigint;
 }
 
-export interface Answer {
+export interface HandshakeResponse {
   /** As sent; a number that is not in `AnswerCode` is a refusal too. */
   readonly code: number;
   /** The version both speak from now on; 0 in a refusal. */
@@ -90,24 +90,24 @@ export function idText(id: bigint): string {
   return id.toString(16);
 }
 
-function greeting(body: Uint8Array, checksum: Checksum): Uint8Array {
-  const bytes = new Uint8Array(BODY_AT + body.length + CRC_BYTES);
+function encodeEnvelope(body: Uint8Array, checksum: Checksum): Uint8Array {
+  const bytes = new Uint8Array(BODY_OFFSET + body.length + CRC_BYTES);
   const view = new DataView(bytes.buffer);
   bytes.set(MAGIC);
-  view.setUint16(LENGTH_AT, body.length, true);
-  bytes.set(body, BODY_AT);
-  const end = BODY_AT + body.length;
+  view.setUint16(LENGTH_OFFSET, body.length, true);
+  bytes.set(body, BODY_OFFSET);
+  const end = BODY_OFFSET + body.length;
   view.setUint32(end, checksum(bytes.subarray(0, end), 0), true);
   return bytes;
 }
 
 export function encodeHello(hello: Hello, checksum: Checksum): Uint8Array {
-  const addressesAt = HELLO_BYTES + FLAGS_BYTES;
+  const addressesOffset = HELLO_BYTES + FLAGS_BYTES;
   const id = hello.bootstrapId === undefined ? null : encodeBootstrapId(hello.bootstrapId);
-  const addresses = encodeAddresses(hello.addresses ?? [], MAX_BODY_BYTES - addressesAt - (id?.length ?? 0));
+  const addresses = encodeAddresses(hello.addresses ?? [], MAX_BODY_BYTES - addressesOffset - (id?.length ?? 0));
   // An empty address list needs its count when another field follows.
-  const idAt = addressesAt + addressListBytes(addresses);
-  const bytes = new Uint8Array(id === null ? addressesAt + addresses.length : idAt + id.length);
+  const idOffset = addressesOffset + addressListBytes(addresses);
+  const bytes = new Uint8Array(id === null ? addressesOffset + addresses.length : idOffset + id.length);
   const body = new DataView(bytes.buffer);
   body.setUint16(0, hello.oldestVersion, true);
   body.setUint16(2, hello.newestVersion, true);
@@ -115,10 +115,10 @@ export function encodeHello(hello: Hello, checksum: Checksum): Uint8Array {
   body.setBigUint64(12, hello.from, true);
   body.setBigUint64(20, hello.to, true);
   body.setBigUint64(28, hello.nonce, true);
-  body.setUint8(HELLO_BYTES, (hello.inReturn === true ? IN_RETURN : 0) | (id === null ? 0 : HAS_BOOTSTRAP_ID));
-  bytes.set(addresses, addressesAt);
-  if (id !== null) bytes.set(id, idAt);
-  return greeting(bytes, checksum);
+  body.setUint8(HELLO_BYTES, (hello.isDialBack === true ? DIAL_BACK : 0) | (id === null ? 0 : HAS_BOOTSTRAP_ID));
+  bytes.set(addresses, addressesOffset);
+  if (id !== null) bytes.set(id, idOffset);
+  return encodeEnvelope(bytes, checksum);
 }
 
 export function encodeBootstrapId(id: bigint): Uint8Array {
@@ -138,17 +138,17 @@ export function bootstrapConflict(theirs: bigint, ours: bigint): string | null {
   return `wrong cluster: bootstrap ID ${idText(theirs)} offered, this member has ${idText(ours)}; two clusters were bootstrapped with the same URLs and token. Stop the member with the unwanted data and start it with an empty data directory`;
 }
 
-export function encodeAnswer(answer: Answer, checksum: Checksum): Uint8Array {
-  const reason = new TextEncoder().encode(answer.reason).subarray(0, MAX_REASON_BYTES);
-  const bytes = new Uint8Array(ANSWER_BYTES + reason.length);
+export function encodeHandshakeResponse(response: HandshakeResponse, checksum: Checksum): Uint8Array {
+  const reason = new TextEncoder().encode(response.reason).subarray(0, MAX_REASON_BYTES);
+  const bytes = new Uint8Array(RESPONSE_BYTES + reason.length);
   const body = new DataView(bytes.buffer);
-  body.setUint8(0, answer.code);
-  body.setUint16(2, answer.version, true);
-  body.setBigUint64(4, answer.clusterId, true);
-  body.setBigUint64(12, answer.memberId, true);
-  body.setBigUint64(20, answer.nonce, true);
-  bytes.set(reason, ANSWER_BYTES);
-  return greeting(bytes, checksum);
+  body.setUint8(0, response.code);
+  body.setUint16(2, response.version, true);
+  body.setBigUint64(4, response.clusterId, true);
+  body.setBigUint64(12, response.memberId, true);
+  body.setBigUint64(20, response.nonce, true);
+  bytes.set(reason, RESPONSE_BYTES);
+  return encodeEnvelope(bytes, checksum);
 }
 
 /** A body read by `GreetingReader`; null: too short to be one. */
@@ -156,7 +156,7 @@ export function decodeHello(body: Uint8Array): Hello | null {
   if (body.length < HELLO_BYTES) return null;
   const view = new DataView(body.buffer, body.byteOffset, body.length);
   const flags = body[HELLO_BYTES] ?? 0;
-  const inReturn = (flags & IN_RETURN) !== 0;
+  const isDialBack = (flags & DIAL_BACK) !== 0;
   const rest = body.subarray(HELLO_BYTES + FLAGS_BYTES);
   const addresses = decodeAddresses(rest);
   const bootstrapId =
@@ -168,15 +168,15 @@ export function decodeHello(body: Uint8Array): Hello | null {
     from: view.getBigUint64(12, true),
     to: view.getBigUint64(20, true),
     nonce: view.getBigUint64(28, true),
-    ...(inReturn ? { inReturn } : {}),
+    ...(isDialBack ? { isDialBack } : {}),
     ...(addresses.length === 0 ? {} : { addresses }),
     ...(bootstrapId === null ? {} : { bootstrapId }),
   };
 }
 
 /** A body read by `GreetingReader`; null: too short to be one. */
-export function decodeAnswer(body: Uint8Array): Answer | null {
-  if (body.length < ANSWER_BYTES) return null;
+export function decodeHandshakeResponse(body: Uint8Array): HandshakeResponse | null {
+  if (body.length < RESPONSE_BYTES) return null;
   const view = new DataView(body.buffer, body.byteOffset, body.length);
   return {
     code: view.getUint8(0),
@@ -185,19 +185,19 @@ export function decodeAnswer(body: Uint8Array): Answer | null {
     memberId: view.getBigUint64(12, true),
     nonce: view.getBigUint64(20, true),
     // Characters that could confuse a terminal or a log are not let through.
-    reason: new TextDecoder().decode(body.subarray(ANSWER_BYTES)).replace(/\p{Cc}/gu, "?"),
+    reason: new TextDecoder().decode(body.subarray(RESPONSE_BYTES)).replace(/\p{Cc}/gu, "?"),
   };
 }
 
 /** Decides on a hello as far as the two identities go. */
-export function answerTo(hello: Hello, local: LocalIdentity): Answer {
+export function respondToHello(hello: Hello, local: LocalIdentity): HandshakeResponse {
   const { oldest, newest } = PROTOCOL_VERSION;
   const version = Math.min(newest, hello.newestVersion);
   if (version < Math.max(oldest, hello.oldestVersion)) {
     const theirs = `${hello.oldestVersion} to ${hello.newestVersion}`;
     return refusal(
       local,
-      AnswerCode.wrongVersion,
+      HandshakeCode.wrongVersion,
       `no common protocol version: ${theirs} offered, ${oldest} to ${newest} supported here; run compatible releases`,
     );
   }
@@ -205,52 +205,59 @@ export function answerTo(hello: Hello, local: LocalIdentity): Answer {
     const [theirs, ours] = [idText(hello.clusterId), idText(local.clusterId)];
     return refusal(
       local,
-      AnswerCode.wrongCluster,
+      HandshakeCode.wrongCluster,
       `wrong cluster: ${theirs} requested, this is ${ours}; members were bootstrapped with different --initial-cluster, token or --engine, or one has another cluster's data directory`,
     );
   }
   if (hello.nonce === local.nonce) {
-    return refusal(local, AnswerCode.sameMember, "the member connected to itself: check the peer URLs");
+    return refusal(local, HandshakeCode.sameMember, "the member connected to itself: check the peer URLs");
   }
   if (hello.from === local.memberId || hello.from === 0n) {
     const id = idText(hello.from);
-    return refusal(local, AnswerCode.sameMember, `${id} cannot connect here: another process has the same member ID`);
+    return refusal(
+      local,
+      HandshakeCode.sameMember,
+      `${id} cannot connect here: another process has the same member ID`,
+    );
   }
   if (hello.to !== local.memberId) {
     const [wanted, here] = [idText(hello.to), idText(local.memberId)];
-    return refusal(local, AnswerCode.wrongMember, `wrong member: ${wanted} requested, ${here} listens here`);
+    return refusal(local, HandshakeCode.wrongMember, `wrong member: ${wanted} requested, ${here} listens here`);
   }
-  return { ...local, code: AnswerCode.accepted, version, reason: "" };
+  return { ...local, code: HandshakeCode.accepted, version, reason: "" };
 }
 
-export function refusal(local: LocalIdentity, code: AnswerCode, reason: string): Answer {
+export function refusal(local: LocalIdentity, code: HandshakeCode, reason: string): HandshakeResponse {
   return { ...local, code, version: 0, reason };
 }
 
 /** Why an answer is not from whom it should be, though it accepts; null: it is. */
-export function answerProblem(answer: Answer, local: LocalIdentity, expected: MemberId): string | null {
-  if (answer.code !== AnswerCode.accepted) return answer.reason === "" ? `code ${answer.code}` : answer.reason;
-  if (answer.clusterId !== local.clusterId) return `it belongs to the cluster ${idText(answer.clusterId)}`;
-  if (answer.memberId !== expected) return `it is the member ${idText(answer.memberId)}`;
-  if (answer.version < PROTOCOL_VERSION.oldest || answer.version > PROTOCOL_VERSION.newest) {
-    return `it chose the protocol version ${answer.version}, which was not offered`;
+export function validateResponse(response: HandshakeResponse, local: LocalIdentity, expected: MemberId): string | null {
+  if (response.code !== HandshakeCode.accepted)
+    return response.reason === "" ? `code ${response.code}` : response.reason;
+  if (response.clusterId !== local.clusterId) return `it belongs to the cluster ${idText(response.clusterId)}`;
+  if (response.memberId !== expected) return `it is the member ${idText(response.memberId)}`;
+  if (response.version < PROTOCOL_VERSION.oldest || response.version > PROTOCOL_VERSION.newest) {
+    return `it chose the protocol version ${response.version}, which was not offered`;
   }
   return null;
 }
 
 /** Whether the member that was asked for, of this cluster, says that this one was removed. Nobody else is believed. */
-export function saysRemoved(answer: Answer, local: LocalIdentity, expected: MemberId): boolean {
-  return answer.code === AnswerCode.removed && answer.clusterId === local.clusterId && answer.memberId === expected;
+export function reportsRemoval(response: HandshakeResponse, local: LocalIdentity, expected: MemberId): boolean {
+  return (
+    response.code === HandshakeCode.removed && response.clusterId === local.clusterId && response.memberId === expected
+  );
 }
 
-export type GreetingProgress =
-  | { readonly is: "incomplete" }
+export type HandshakeProgress =
+  | { readonly type: "incomplete" }
   /** `rest`: what came behind the greeting. */
-  | { readonly is: "complete"; readonly body: Uint8Array; readonly rest: Uint8Array }
-  | { readonly is: "foreign"; readonly problem: string };
+  | { readonly type: "complete"; readonly body: Uint8Array; readonly rest: Uint8Array }
+  | { readonly type: "foreign"; readonly problem: string };
 
 /** Collects one greeting from chunks; holds no more bytes than a greeting can have. */
-export class GreetingReader {
+export class HandshakeReader {
   readonly #checksum: Checksum;
   #bytes = new Uint8Array(0);
 
@@ -259,37 +266,38 @@ export class GreetingReader {
   }
 
   /** To be called until it is complete or foreign. */
-  push(chunk: Uint8Array): GreetingProgress {
+  push(chunk: Uint8Array): HandshakeProgress {
     const before = this.#bytes.length;
-    const taken = chunk.subarray(0, BODY_AT + MAX_BODY_BYTES + CRC_BYTES - before);
+    const taken = chunk.subarray(0, BODY_OFFSET + MAX_BODY_BYTES + CRC_BYTES - before);
     const bytes = new Uint8Array(before + taken.length);
     bytes.set(this.#bytes);
     bytes.set(taken, before);
     this.#bytes = bytes;
 
     for (let i = 0; i < Math.min(MAGIC.length, bytes.length); i++) {
-      if (bytes[i] !== MAGIC[i]) return { is: "foreign", problem: `it is not a Quorate peer (${hint(bytes)})` };
+      if (bytes[i] !== MAGIC[i])
+        return { type: "foreign", problem: `it is not a Quorate peer (${guessProtocol(bytes)})` };
     }
-    if (bytes.length < BODY_AT) return { is: "incomplete" };
+    if (bytes.length < BODY_OFFSET) return { type: "incomplete" };
     const view = new DataView(bytes.buffer);
-    const length = view.getUint16(LENGTH_AT, true);
+    const length = view.getUint16(LENGTH_OFFSET, true);
     if (length > MAX_BODY_BYTES)
-      return { is: "foreign", problem: `its handshake has an invalid length of ${length} bytes` };
-    const end = BODY_AT + length;
-    if (bytes.length < end + CRC_BYTES) return { is: "incomplete" };
+      return { type: "foreign", problem: `its handshake has an invalid length of ${length} bytes` };
+    const end = BODY_OFFSET + length;
+    if (bytes.length < end + CRC_BYTES) return { type: "incomplete" };
     if (this.#checksum(bytes.subarray(0, end), 0) !== view.getUint32(end, true)) {
-      return { is: "foreign", problem: "its handshake is damaged: the checksum does not match" };
+      return { type: "foreign", problem: "its handshake is damaged: the checksum does not match" };
     }
     return {
-      is: "complete",
-      body: bytes.subarray(BODY_AT, end),
+      type: "complete",
+      body: bytes.subarray(BODY_OFFSET, end),
       rest: chunk.subarray(end + CRC_BYTES - before),
     };
   }
 }
 
 /** What foreign bytes look like, for the one who has to find the wrong port. */
-function hint(bytes: Uint8Array): string {
+function guessProtocol(bytes: Uint8Array): string {
   if (bytes[0] === 0x16 && (bytes[1] === undefined || bytes[1] === 3)) return "it speaks TLS";
   const start = String.fromCharCode(...bytes.subarray(0, 8));
   if (/^(GET|POST|HEAD|PUT|PRI|HTTP|OPTIONS)/.test(start)) return "it speaks HTTP: a client on the peer port?";

@@ -6,17 +6,17 @@
  *         |_ refused _/           a refused one stays until the peer has read why and closes, or time is up
  */
 import type { Connection, GroupId, MemberId, Scheduled } from "../../environment.ts";
-import { encodeDescribed, isInquiry } from "./cluster-query.ts";
+import { encodeClusterDescription, isClusterQuery } from "./cluster-query.ts";
 import type { TransportContext } from "./context.ts";
 import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING, PONG } from "./frame.ts";
 import {
-  type Answer,
-  AnswerCode,
   bootstrapConflict,
   decodeBootstrapId,
   decodeHello,
-  encodeAnswer,
-  GreetingReader,
+  encodeHandshakeResponse,
+  HandshakeCode,
+  HandshakeReader,
+  type HandshakeResponse,
   type Hello,
   idText,
   refusal,
@@ -24,16 +24,16 @@ import {
 import type { FrameKind } from "./transport.ts";
 
 /** Bytes of unread signs of life above which no more are sent: the peer does not read. */
-const MAX_UNREAD_PONGS = 64 * FRAME_HEADER_BYTES;
+const MAX_BUFFERED_PONG_BYTES = 64 * FRAME_HEADER_BYTES;
 
 type InboundState =
-  | { readonly is: "greeting"; readonly deadline: Scheduled }
-  | { readonly is: "refused"; readonly deadline: Scheduled }
+  | { readonly type: "greeting"; readonly deadline: Scheduled }
+  | { readonly type: "refused"; readonly deadline: Scheduled }
   | UpState
-  | { readonly is: "closed" };
+  | { readonly type: "closed" };
 
 interface UpState {
-  readonly is: "up";
+  readonly type: "up";
   readonly peer: MemberId;
   readonly reader: FrameReader;
   /** Number of our next frame. */
@@ -46,7 +46,7 @@ interface UpState {
 /** What the owner decides and is told. */
 export interface InboundEvents {
   /** Whether this peer, who comes from `remote`, may come in. */
-  judge(hello: Hello, remote: string): Answer;
+  authorize(hello: Hello, remote: string): HandshakeResponse;
   /** What somebody who is no member may know of the cluster. */
   describe(): Uint8Array;
   /** Who said this is in; frames follow. */
@@ -67,38 +67,38 @@ export class Inbound {
     this.#context = context;
     this.#events = events;
     this.#connection = connection;
-    this.#state = { is: "greeting", deadline: this.#deadline("the handshake timed out") };
-    const reader = new GreetingReader(context.checksum);
+    this.#state = { type: "greeting", deadline: this.#deadline("the handshake timed out") };
+    const reader = new HandshakeReader(context.checksum);
     connection.onData((chunk) => {
       const state = this.#state;
-      if (state.is === "greeting") this.#onGreeting(state.deadline, reader, chunk);
-      else if (state.is === "up") this.#onFrames(state, chunk);
+      if (state.type === "greeting") this.#onHandshakeData(state.deadline, reader, chunk);
+      else if (state.type === "up") this.#onFrames(state, chunk);
     });
     connection.onBorrowedData?.((chunk) => {
       const state = this.#state;
-      if (state.is === "up") this.#onFrames(state, chunk, true);
-      return state.is === "up";
+      if (state.type === "up") this.#onFrames(state, chunk, true);
+      return state.type === "up";
     });
     connection.onClose((reason) => this.#end(reason?.message ?? "the peer closed it"));
   }
 
   /** The peer, once it is in. */
   get peer(): MemberId | null {
-    return this.#state.is === "up" ? this.#state.peer : null;
+    return this.#state.type === "up" ? this.#state.peer : null;
   }
 
   /** Whether the peer gave a sign of life in this ping interval or the last one. */
   get isAlive(): boolean {
-    return this.#state.is === "up" && (this.#state.received || this.#state.silentIntervals === 0);
+    return this.#state.type === "up" && (this.#state.received || this.#state.silentIntervals === 0);
   }
 
   /** Ends the connection; nothing that it still brings is delivered, and the owner is not told. */
   close(reason: string): void {
     const state = this.#state;
-    if (state.is === "closed") return;
-    if (state.is === "up") state.reader.stop();
+    if (state.type === "closed") return;
+    if (state.type === "up") state.reader.stop();
     else state.deadline.cancel();
-    this.#state = { is: "closed" };
+    this.#state = { type: "closed" };
     this.#connection.destroy(new Error(reason));
   }
 
@@ -111,7 +111,7 @@ export class Inbound {
   /** Once each ping interval: answers signs of life, and counts how long there were none. */
   tick(): void {
     const state = this.#state;
-    if (state.is !== "up") return;
+    if (state.type !== "up") return;
     const { limits, checksum } = this.#context;
     if (!state.received) {
       state.silentIntervals++;
@@ -122,22 +122,25 @@ export class Inbound {
     }
     state.received = false;
     state.silentIntervals = 0;
-    if (this.#connection.write([]) > MAX_UNREAD_PONGS) return;
+    if (this.#connection.write([]) > MAX_BUFFERED_PONG_BYTES) return;
     this.#connection.write([frameHeader(PONG, 0, state.sequence, [], 0, checksum)]);
     state.sequence = (state.sequence + 1) >>> 0;
   }
 
   /** Tells what was asked; the other end closes when it has read it. */
-  #describe(): void {
+  #sendDescription(): void {
     const { checksum, identity } = this.#context;
-    this.#state = { is: "refused", deadline: this.#deadline("its cluster information request is complete") };
-    const answer = refusal(identity, AnswerCode.described, "");
-    this.#connection.write([encodeAnswer(answer, checksum), encodeDescribed(this.#events.describe(), checksum)]);
+    this.#state = { type: "refused", deadline: this.#deadline("its cluster information request is complete") };
+    const response = refusal(identity, HandshakeCode.clusterInfo, "");
+    this.#connection.write([
+      encodeHandshakeResponse(response, checksum),
+      encodeClusterDescription(this.#events.describe(), checksum),
+    ]);
   }
 
-  #onGreeting(deadline: Scheduled, reader: GreetingReader, chunk: Uint8Array): void {
+  #onHandshakeData(deadline: Scheduled, reader: HandshakeReader, chunk: Uint8Array): void {
     const progress = reader.push(chunk);
-    switch (progress.is) {
+    switch (progress.type) {
       case "incomplete":
         return;
       case "foreign":
@@ -149,20 +152,20 @@ export class Inbound {
           this.#end("its handshake is too short");
           return;
         }
-        this.#answer(deadline, hello, progress.rest);
+        this.#respond(deadline, hello, progress.rest);
       }
     }
   }
 
-  #answer(greetingDeadline: Scheduled, hello: Hello, rest: Uint8Array): void {
+  #respond(handshakeDeadline: Scheduled, hello: Hello, rest: Uint8Array): void {
     const { checksum, limits } = this.#context;
-    greetingDeadline.cancel();
-    if (isInquiry(hello)) return this.#describe();
-    const answer = this.#events.judge(hello, this.#connection.remote);
+    handshakeDeadline.cancel();
+    if (isClusterQuery(hello)) return this.#sendDescription();
+    const response = this.#events.authorize(hello, this.#connection.remote);
     const peer = hello.from;
-    if (answer.code !== AnswerCode.accepted) {
-      this.#state = { is: "refused", deadline: this.#deadline("it was rejected") };
-      this.#connection.write([encodeAnswer(answer, checksum)]);
+    if (response.code !== HandshakeCode.accepted) {
+      this.#state = { type: "refused", deadline: this.#deadline("it was rejected") };
+      this.#connection.write([encodeHandshakeResponse(response, checksum)]);
       return;
     }
     this.#peerBootstrapId = hello.bootstrapId ?? 0n;
@@ -171,9 +174,9 @@ export class Inbound {
       this.#peerBootstrapId = decodeBootstrapId(payload) ?? this.#peerBootstrapId;
       this.checkBootstrapId();
     });
-    const state: UpState = { is: "up", peer, reader, sequence: 0, received: true, silentIntervals: 0 };
+    const state: UpState = { type: "up", peer, reader, sequence: 0, received: true, silentIntervals: 0 };
     this.#state = state;
-    this.#connection.write([encodeAnswer(answer, checksum)]);
+    this.#connection.write([encodeHandshakeResponse(response, checksum)]);
     this.#events.up(this, hello);
     if (rest.length > 0) this.#onFrames(state, rest);
   }
@@ -191,11 +194,11 @@ export class Inbound {
   /** The connection ends by itself or by the peer's fault. */
   #end(reason: string): void {
     const state = this.#state;
-    if (state.is === "closed") return;
-    const who = state.is === "up" ? `member ${idText(state.peer)}` : "a connection";
-    const level = state.is === "up" || state.is === "greeting" ? "info" : "debug";
+    if (state.type === "closed") return;
+    const subject = state.type === "up" ? `member ${idText(state.peer)}` : "a connection";
+    const level = state.type === "up" || state.type === "greeting" ? "info" : "debug";
     const { remote } = this.#connection;
-    this.#context.logger[level]({ remote }, `${who} from ${remote} disconnected: ${reason}`);
+    this.#context.logger[level]({ remote }, `${subject} from ${remote} disconnected: ${reason}`);
     this.close(reason);
     this.#events.closed(this);
   }

@@ -20,10 +20,10 @@ suite("transport limits", () => {
     [{ maxBulkQueueBytes: 2 ** 30 }, /maxBulkQueueBytes is 1073741824, more than maxQueueBytes/],
     [{ maxRetryMs: 5 }, /maxRetryMs is 5, less than minRetryMs \(20\)/],
   ];
-  for (const [given, message] of bad) {
-    test(`${JSON.stringify(given)} is refused by name`, () => {
+  for (const [overrides, message] of bad) {
+    test(`${JSON.stringify(overrides)} is refused by name`, () => {
       assert.throws(
-        () => transportLimits(given),
+        () => transportLimits(overrides),
         (error: unknown) => error instanceof QuorateError && error.code === "CONFIG" && message.test(error.message),
       );
     });

@@ -42,19 +42,19 @@ export const defaultLimits: TransportLimits = {
 };
 
 /** A payload's length is 32 bits on the wire; one buffer for more than this would be no frame any more. */
-const LARGEST_FRAME = 1024 * MIB;
+const MAX_FRAME_BYTES = 1024 * MIB;
 
 /** The defaults with `given` in their place. @throws QuorateError CONFIG if they make no sense. */
-export function transportLimits(given: Partial<TransportLimits> = {}): TransportLimits {
-  const limits = { ...defaultLimits, ...given };
+export function transportLimits(overrides: Partial<TransportLimits> = {}): TransportLimits {
+  const limits = { ...defaultLimits, ...overrides };
   for (const [name, value] of Object.entries(limits)) {
-    const least = leastOf(name);
-    if (!Number.isSafeInteger(value) || value < least) {
-      throw invalid(`${name} is ${value}: give a whole number of at least ${least}`);
+    const min = minimumOf(name);
+    if (!Number.isSafeInteger(value) || value < min) {
+      throw invalid(`${name} is ${value}: give a whole number of at least ${min}`);
     }
   }
-  if (limits.maxFrameBytes > LARGEST_FRAME) {
-    throw invalid(`maxFrameBytes is ${limits.maxFrameBytes}: give at most ${LARGEST_FRAME}`);
+  if (limits.maxFrameBytes > MAX_FRAME_BYTES) {
+    throw invalid(`maxFrameBytes is ${limits.maxFrameBytes}: give at most ${MAX_FRAME_BYTES}`);
   }
   if (limits.maxQueueBytes < limits.maxFrameBytes) {
     throw invalid(`maxQueueBytes is ${limits.maxQueueBytes}: a frame of ${limits.maxFrameBytes} bytes must fit`);
@@ -70,7 +70,7 @@ export function transportLimits(given: Partial<TransportLimits> = {}): Transport
   return limits;
 }
 
-function leastOf(name: string): number {
+function minimumOf(name: string): number {
   if (name === "maxUnknownPeers") return 0;
   // Two clocks tick side by side: one interval without a ping is nothing unusual.
   if (name === "maxMissedPings") return 2;

@@ -3,22 +3,22 @@ import { suite, test } from "node:test";
 import { QuorateError } from "../../errors.ts";
 import { createTransport } from "./links.ts";
 import { addressOf, peer, portOf, recordingLogger, seededRandom } from "./testing/member.ts";
-import { pair, send, texts, world } from "./testing/world.ts";
+import { createWorld, send, startPair, texts } from "./testing/world.ts";
 
 suite("bounds", () => {
   test("a full queue drops bulk frames early and the others late, and takes them again when it has drained", async () => {
-    const w = await pair({ maxFrameBytes: 1000, maxBulkQueueBytes: 2000, maxQueueBytes: 4000 });
+    const w = await startPair({ maxFrameBytes: 1000, maxBulkQueueBytes: 2000, maxQueueBytes: 4000 });
     // Almost nothing is taken by the system.
-    w.silence(1n, 2n);
+    w.partition(1n, 2n);
     w.faults.bufferBytes = 1;
     const kilobyte = "k".repeat(980); // 1000 with its header
-    const tried = (bulk: boolean): boolean => {
-      const taken = send(w.a, 2n, kilobyte, bulk);
+    const trySend = (bulk: boolean): boolean => {
+      const accepted = send(w.a, 2n, kilobyte, bulk);
       w.a.transport.flush();
-      return taken;
+      return accepted;
     };
-    assert.deepEqual([tried(true), tried(true), tried(true)], [true, true, false]);
-    assert.deepEqual([tried(false), tried(false), tried(false)], [true, true, false]);
+    assert.deepEqual([trySend(true), trySend(true), trySend(true)], [true, true, false]);
+    assert.deepEqual([trySend(false), trySend(false), trySend(false)], [true, true, false]);
     assert.deepEqual(w.a.transport.link(2n), {
       connected: true,
       queuedBytes: 3999,
@@ -27,17 +27,17 @@ suite("bounds", () => {
     });
     w.faults.bufferBytes = 1 << 16;
     w.faults.heal("m1", "m2");
-    await w.pass(10);
+    await w.advance(10);
     assert.equal(w.b.frames.length, 4);
     assert.equal(w.a.transport.link(2n)?.queuedBytes, 0);
-    assert.equal(tried(true), true);
-    await w.pass(10);
+    assert.equal(trySend(true), true);
+    await w.advance(10);
     assert.equal(w.b.frames.length, 5, "a dropped frame leaves no gap in the sequence");
     await w.close();
   });
 
   test("frames of one turn count before they are flushed", async () => {
-    const w = await pair({ maxFrameBytes: 1000, maxBulkQueueBytes: 1000, maxQueueBytes: 2000 });
+    const w = await startPair({ maxFrameBytes: 1000, maxBulkQueueBytes: 1000, maxQueueBytes: 2000 });
     const kilobyte = "k".repeat(980);
     assert.deepEqual(
       [1, 2, 3].map(() => send(w.a, 2n, kilobyte)),
@@ -47,23 +47,23 @@ suite("bounds", () => {
   });
 
   test("a frame above the limit is dropped with an error in the log; one at the limit goes", async () => {
-    const w = await pair({ maxFrameBytes: 100 });
+    const w = await startPair({ maxFrameBytes: 100 });
     assert.equal(send(w.a, 2n, "x".repeat(101)), false);
     assert.ok(w.a.log.some((line) => line === "error frame to 2 dropped: 101 bytes, above the limit of 100"));
     assert.equal(send(w.a, 2n, "x".repeat(100)), true);
     w.a.transport.flush();
-    await w.pass(10);
+    await w.advance(10);
     assert.equal(w.b.frames.length, 1);
     assert.equal(w.a.transport.link(2n)?.droppedFrames, 1);
     await w.close();
   });
 
   test("traffic is counted on both ends", async () => {
-    const w = await pair();
+    const w = await startPair();
     send(w.a, 2n, "12345");
     send(w.a, 2n, "");
     w.a.transport.flush();
-    await w.pass(10);
+    await w.advance(10);
     assert.deepEqual(w.a.transport.traffic(2n), { sentFrames: 2, sentBytes: 45, receivedFrames: 0, receivedBytes: 0 });
     assert.deepEqual(w.b.transport.traffic(1n), { sentFrames: 0, sentBytes: 0, receivedFrames: 2, receivedBytes: 45 });
     await w.close();
@@ -72,22 +72,22 @@ suite("bounds", () => {
 
 suite("a silent end", () => {
   test("an idle link lives on", async () => {
-    const w = await pair();
-    await w.pass(60_000);
+    const w = await startPair();
+    await w.advance(60_000);
     assert.deepEqual(w.a.events, ["up 2"]);
     assert.deepEqual(w.b.events, ["up 1"]);
     send(w.a, 2n, "still here");
     w.a.transport.flush();
-    await w.pass(10);
+    await w.advance(10);
     assert.deepEqual(texts(w.b), ["still here"]);
     assert.deepEqual(w.a.frames, [], "signs of life are not delivered");
     await w.close();
   });
 
   test("a peer that vanished without a word is noticed by both ends", async () => {
-    const w = await pair();
-    w.silence(1n, 2n);
-    await w.pass(6000);
+    const w = await startPair();
+    w.partition(1n, 2n);
+    await w.advance(6000);
     assert.equal(w.a.events[1], "lost 2: member 2: link lost: no data received for 4000 ms");
     assert.equal(w.b.events[1], "lost 1: member 1: link lost: no data received for 4000 ms");
     const firstFour = w.network.connections.slice(0, 4);
@@ -95,28 +95,28 @@ suite("a silent end", () => {
     assert.ok(w.b.log.some((line) => /^info member 1 from .* disconnected: no data received for 4000 ms/.test(line)));
     // The way is free again: both come back.
     w.faults.heal("m1", "m2");
-    await w.pass(2500);
+    await w.advance(2500);
     assert.equal(w.a.events.at(-1), "up 2");
     assert.equal(w.b.events.at(-1), "up 1");
     await w.close();
   });
 
   test("a link on which only the way back is dead is given up too", async () => {
-    const w = await pair();
+    const w = await startPair();
     w.faults.block("m2", "m1");
-    await w.pass(6000);
+    await w.advance(6000);
     assert.match(w.a.events[1] ?? "", /no data received for 4000 ms/);
     await w.close();
   });
 
   test("a slow link that makes progress is not taken for a dead one", async () => {
-    const w = await pair();
+    const w = await startPair();
     w.faults.link("m1", "m2").bytesPerMs = 0.5;
     send(w.a, 2n, "x".repeat(10_000)); // 20 seconds
     w.a.transport.flush();
-    await w.pass(15_000);
+    await w.advance(15_000);
     assert.deepEqual(texts(w.b), []);
-    await w.pass(10_000);
+    await w.advance(10_000);
     assert.equal(w.b.frames.length, 1);
     assert.deepEqual(w.a.events, ["up 2"]);
     await w.close();
@@ -125,72 +125,72 @@ suite("a silent end", () => {
 
 suite("membership and life of a transport", () => {
   test("a peer that leaves the list loses its link without a report", async () => {
-    const w = await pair();
+    const w = await startPair();
     w.a.transport.setPeers([]);
     assert.equal(w.a.transport.link(2n), null);
     assert.equal(send(w.a, 2n, "x"), false);
-    await w.pass(5000);
+    await w.advance(5000);
     assert.deepEqual(w.a.events, ["up 2"]);
     assert.equal(w.network.dialled(portOf(2n)).length, 0);
     // It may still talk to us.
     send(w.b, 1n, "bye");
     w.b.transport.flush();
-    await w.pass(10);
+    await w.advance(10);
     assert.deepEqual(texts(w.a), ["bye"]);
     await w.close();
   });
 
   test("a peer with a new address is reached there", async () => {
-    const w = await pair();
+    const w = await startPair();
     w.a.transport.setPeers([peer(2n, portOf(2n), 7777)]);
-    await w.pass(10);
+    await w.advance(10);
     assert.deepEqual(w.a.events, ["up 2"], "its address is still in the list");
     await w.b.transport.close();
     const moved = await w.start({ id: 2n, port: 7777 });
-    await w.pass(10);
+    await w.advance(10);
     const before = w.a.events.length;
     w.a.transport.setPeers([peer(2n, 7777)]);
-    await w.pass(1200);
+    await w.advance(1200);
     assert.ok(before >= 1);
     assert.equal(w.a.events.at(-1), "up 2");
     send(w.a, 2n, "found");
     w.a.transport.flush();
-    await w.pass(10);
+    await w.advance(10);
     assert.deepEqual(texts(moved), ["found"]);
     await w.close();
   });
 
   test("a connection to an address that is no longer the peer's is given up", async () => {
-    const w = await pair();
+    const w = await startPair();
     w.a.transport.setPeers([peer(2n, 7777)]);
     assert.equal(w.a.events.at(-1), "lost 2: member 2: link lost: the peer's addresses have changed");
     await w.close();
   });
 
   test("a restarted peer is taken up again, and its old connection is not believed any more", async () => {
-    const w = await pair();
+    const w = await startPair();
     await w.b.transport.close();
-    await w.pass(500);
+    await w.advance(500);
     const again = await w.start({ id: 2n, seed: 77 });
     again.transport.setPeers([peer(1n)]);
-    await w.pass(1500);
+    await w.advance(1500);
     assert.equal(w.a.events.at(-1), "up 2");
     send(again, 1n, "back");
     again.transport.flush();
-    await w.pass(10);
+    await w.advance(10);
     assert.deepEqual(texts(w.a), ["back"]);
     await w.close();
   });
 
   test("after close nothing is told, sent or waited for", async () => {
-    const w = await pair();
+    const w = await startPair();
     send(w.b, 1n, "too late");
     w.b.transport.flush();
     await w.a.transport.close();
     await w.a.transport.close();
     w.a.transport.setPeers([peer(2n)]);
     const { length } = w.a.events;
-    await w.pass(5000);
+    await w.advance(5000);
     assert.deepEqual(w.a.frames, []);
     assert.equal(w.a.events.length, length);
     assert.equal(w.a.transport.link(2n), null);
@@ -198,47 +198,47 @@ suite("membership and life of a transport", () => {
   });
 
   test("a transport without peers leaves no timer behind", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
-    await w.pass(2500);
+    await w.advance(2500);
     await a.transport.close();
     assert.equal(w.pendingTimers, 0);
     await w.close();
   });
 
   test("a connection that comes up when its peer is gone from the list is closed", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     await w.start({ id: 2n });
     a.transport.setPeers([peer(2n)]);
-    await w.pass(0.5);
+    await w.advance(0.5);
     assert.equal(w.network.attempts.length, 1);
     a.transport.setPeers([]);
-    await w.pass(10);
+    await w.advance(10);
     assert.equal(w.network.connections.length, 2);
     assert.ok(w.network.connections.every((end) => end.closed));
     await w.close();
   });
 
   test("who closes from within a frame's event gets no further frame, though more had arrived with it", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
-    const got: string[] = [];
+    const received: string[] = [];
     const transport = await createTransport({
       environment: { ...w.environmentAt(portOf(2n)), random: seededRandom(2), logger: recordingLogger([]) },
       identity: { clusterId: 0xc1n, memberId: 2n },
       listenAddresses: [addressOf(portOf(2n))],
       events: {
         frame: (_from, _group, _kind, payload) => {
-          got.push(new TextDecoder().decode(payload));
-          if (got.length === 2) void transport.close();
+          received.push(new TextDecoder().decode(payload));
+          if (received.length === 2) void transport.close();
         },
         linkUp: () => undefined,
         linkLost: () => undefined,
       },
     });
     a.transport.setPeers([peer(2n)]);
-    await w.pass(10);
+    await w.advance(10);
     // One piece, so that all frames come in one chunk.
     const [connection] = w.network.dialled(portOf(2n));
     assert.ok(connection);
@@ -246,13 +246,13 @@ suite("membership and life of a transport", () => {
     connection.write = (pieces) => write([Buffer.concat(pieces)]);
     for (const value of ["one", "two", "three"]) send(a, 2n, value);
     a.transport.flush();
-    await w.pass(10);
-    assert.deepEqual(got, ["one", "two"]);
+    await w.advance(10);
+    assert.deepEqual(received, ["one", "two"]);
     await w.close();
   });
 
   test("an owner may change everything from within an event", async () => {
-    const w = world();
+    const w = createWorld();
     const log: string[] = [];
     const transport = await createTransport({
       environment: { ...w.environmentAt(portOf(1n)), random: seededRandom(1), logger: recordingLogger(log) },
@@ -269,7 +269,7 @@ suite("membership and life of a transport", () => {
     });
     assert.ok((transport.addresses[0]?.port ?? 0) > 0);
     transport.setPeers([peer(2n)]);
-    await w.pass(5000);
+    await w.advance(5000);
     assert.deepEqual(
       log.filter((line) => line.startsWith("told")),
       ["told of 2", "told of 3"],
@@ -279,7 +279,7 @@ suite("membership and life of a transport", () => {
   });
 
   test("an address in use is refused with its name, and no other is kept", async () => {
-    const w = world();
+    const w = createWorld();
     await w.start({ id: 1n, port: 7001 });
     const listenAddresses = [7009, 7001].map((port) => ({ host: "m1", port }));
     const environment = { ...w.environmentAt(portOf(1n)), random: seededRandom(1), logger: recordingLogger([]) };

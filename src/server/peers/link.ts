@@ -10,26 +10,26 @@ import { addressText } from "../../shared/wire/urls.ts";
 import type { LinkTraffic, TransportContext } from "./context.ts";
 import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING, PONG } from "./frame.ts";
 import {
-  type Answer,
-  answerProblem,
-  decodeAnswer,
+  decodeHandshakeResponse,
   encodeBootstrapId,
   encodeHello,
-  GreetingReader,
+  HandshakeReader,
+  type HandshakeResponse,
   idText,
   PROTOCOL_VERSION,
-  saysRemoved,
+  reportsRemoval,
+  validateResponse,
 } from "./handshake.ts";
 import type { FrameKind, LinkStatus, Peer } from "./transport.ts";
 
 type LinkState =
   /** Until `retry` runs. */
-  | { readonly is: "waiting"; readonly retry: Scheduled }
+  | { readonly type: "waiting"; readonly retry: Scheduled }
   /** Until the network answers. */
-  | { readonly is: "connecting"; readonly address: Address }
+  | { readonly type: "connecting"; readonly address: Address }
   /** Until the peer's answer, or `deadline`. */
   | {
-      readonly is: "greeting";
+      readonly type: "greeting";
       readonly address: Address;
       readonly connection: Connection;
       readonly deadline: Scheduled;
@@ -37,10 +37,10 @@ type LinkState =
   /** Until the connection closes, breaks the protocol or falls silent. */
   | UpState
   /** For ever. */
-  | { readonly is: "closed" };
+  | { readonly type: "closed" };
 
 interface UpState {
-  readonly is: "up";
+  readonly type: "up";
   readonly address: Address;
   readonly connection: Connection;
   /** Number of the next frame. */
@@ -60,7 +60,7 @@ interface UpState {
 /** Whom a link leads to. */
 export interface LinkTarget extends Peer {
   /** Only because it is connected to us: it does not have to dial back on our account. */
-  readonly inReturn: boolean;
+  readonly isDialBack: boolean;
 }
 
 /** What the owner is told. The link's state has changed before. */
@@ -72,7 +72,7 @@ export interface LinkEvents {
 }
 
 /** Above this many different reasons they are told anew. */
-const MAX_TOLD_REASONS = 32;
+const MAX_LOGGED_REASONS = 32;
 
 export class Link {
   readonly #context: TransportContext;
@@ -82,14 +82,14 @@ export class Link {
   /** Failures since the link last proved itself; rules the wait before the next attempt. */
   #failures = 0;
   /** What its last hello said. */
-  #saidInReturn = false;
+  #sentDialBack = false;
   /** The bootstrap ID that the peer was last sent. */
   #sentBootstrapId = 0n;
   /** Which of the addresses is next. */
-  #turn = 0;
+  #nextAddress = 0;
   #lastError: string | null = null;
   /** Why attempts failed since the link was last up, as far as it was told. */
-  readonly #toldReasons = new Set<string>();
+  readonly #loggedReasons = new Set<string>();
   #droppedFrames = 0;
   #sentFrames = 0;
   #sentBytes = 0;
@@ -105,15 +105,15 @@ export class Link {
   get status(): LinkStatus {
     const state = this.#state;
     return {
-      connected: state.is === "up",
-      queuedBytes: state.is === "up" ? this.#measureQueue(state) + state.pendingBytes : 0,
+      connected: state.type === "up",
+      queuedBytes: state.type === "up" ? this.#measureQueue(state) + state.pendingBytes : 0,
       droppedFrames: this.#droppedFrames,
       lastError: this.#lastError,
     };
   }
 
   get connected(): boolean {
-    return this.#state.is === "up";
+    return this.#state.type === "up";
   }
 
   get sentTraffic(): Pick<LinkTraffic, "sentFrames" | "sentBytes"> {
@@ -125,7 +125,7 @@ export class Link {
     const state = this.#state;
     let length = 0;
     for (const piece of pieces) length += piece.length;
-    if (state.is !== "up" || !this.#hasRoom(state, length, bulk)) {
+    if (state.type !== "up" || !this.#hasCapacity(state, length, bulk)) {
       this.#droppedFrames++;
       return false;
     }
@@ -136,7 +136,7 @@ export class Link {
   /** Writes what `send` queued, in one piece of work for the system. */
   flush(): void {
     const state = this.#state;
-    if (state.is !== "up" || state.pendingFrames === 0) return;
+    if (state.type !== "up" || state.pendingFrames === 0) return;
     const { pieces, pendingBytes, pendingFrames } = state;
     state.pieces = [];
     state.pendingFrames = 0;
@@ -150,7 +150,7 @@ export class Link {
   /** Once each ping interval: says that we live, and counts how long the peer has not. */
   tick(): void {
     const state = this.#state;
-    if (state.is !== "up") return;
+    if (state.type !== "up") return;
     if (state.received) {
       state.silentIntervals = 0;
       // Only now: a link that breaks as soon as it is up must not be retried without a pause.
@@ -174,7 +174,7 @@ export class Link {
   /** Sends a bootstrap ID that became known after the hello. Reconnecting instead could start an election. */
   announceBootstrapId(): void {
     const { bootstrapId } = this.#context;
-    if (this.#state.is !== "up" || this.#sentBootstrapId === bootstrapId) return;
+    if (this.#state.type !== "up" || this.#sentBootstrapId === bootstrapId) return;
     this.#sentBootstrapId = bootstrapId;
     const payload = encodeBootstrapId(bootstrapId);
     this.#queue(this.#state, PING, 0, [payload], payload.length);
@@ -185,11 +185,11 @@ export class Link {
   update(peer: LinkTarget): void {
     this.#peer = peer;
     const state = this.#state;
-    if (state.is === "waiting" || state.is === "closed") return;
+    if (state.type === "waiting" || state.type === "closed") return;
     const { host, port } = state.address;
     if (!peer.addresses.some((address) => address.host === host && address.port === port)) {
       this.#fail(this.#lost("the peer's addresses have changed"));
-    } else if (peer.inReturn && !this.#saidInReturn && state.is !== "connecting") {
+    } else if (peer.isDialBack && !this.#sentDialBack && state.type !== "connecting") {
       // Or two that both said so would keep each other, for ever. The other way about, the peer finds out.
       this.#fail(this.#lost("it is connected to us, but not in the member list any more"));
     }
@@ -198,10 +198,10 @@ export class Link {
   /** Ends the link without a word to its owner. */
   close(): void {
     this.#leaveState();
-    this.#state = { is: "closed" };
+    this.#state = { type: "closed" };
   }
 
-  #hasRoom(state: UpState, length: number, bulk: boolean): boolean {
+  #hasCapacity(state: UpState, length: number, bulk: boolean): boolean {
     const { limits, logger } = this.#context;
     if (length > limits.maxFrameBytes) {
       const message = `frame to ${idText(this.#peer.id)} dropped: ${length} bytes, above the limit of ${limits.maxFrameBytes}`;
@@ -209,10 +209,10 @@ export class Link {
       return false;
     }
     const limit = bulk ? limits.maxBulkQueueBytes : limits.maxQueueBytes;
-    const more = FRAME_HEADER_BYTES + length + state.pendingBytes;
-    if (state.queuedBytes + more <= limit) return true;
+    const addedBytes = FRAME_HEADER_BYTES + length + state.pendingBytes;
+    if (state.queuedBytes + addedBytes <= limit) return true;
     // The figure is from the last write: the system may have taken some since.
-    return this.#measureQueue(state) + more <= limit;
+    return this.#measureQueue(state) + addedBytes <= limit;
   }
 
   #measureQueue(state: UpState): number {
@@ -228,60 +228,60 @@ export class Link {
   }
 
   #waiting(delayMs: number): LinkState {
-    return { is: "waiting", retry: this.#context.clock.after(delayMs, () => this.#connect()) };
+    return { type: "waiting", retry: this.#context.clock.after(delayMs, () => this.#connect()) };
   }
 
   #connect(): void {
     const { network, limits } = this.#context;
     const { addresses } = this.#peer;
-    const address = addresses[this.#turn++ % Math.max(1, addresses.length)];
+    const address = addresses[this.#nextAddress++ % Math.max(1, addresses.length)];
     if (address === undefined) {
       this.#fail(this.#unreachable("it has no address"));
       return;
     }
-    const state: LinkState = { is: "connecting", address };
+    const state: LinkState = { type: "connecting", address };
     this.#state = state;
     network.connect(address, limits.connectTimeoutMs).then(
       (connection) => {
-        if (this.#state === state) this.#greet(address, connection);
+        if (this.#state === state) this.#startHandshake(address, connection);
         else connection.destroy();
       },
       (cause: unknown) => {
         if (this.#state !== state) return;
-        const why = isError(cause) ? cause.message : String(cause);
-        this.#fail(this.#unreachable(`cannot connect to ${addressText(address)}: ${why}`, cause));
+        const detail = isError(cause) ? cause.message : String(cause);
+        this.#fail(this.#unreachable(`cannot connect to ${addressText(address)}: ${detail}`, cause));
       },
     );
   }
 
-  #greet(address: Address, connection: Connection): void {
+  #startHandshake(address: Address, connection: Connection): void {
     const { clock, limits, checksum, identity, advertised } = this.#context;
     const deadline = clock.after(limits.handshakeTimeoutMs, () => {
       this.#fail(this.#unreachable(`${addressText(address)} did not respond within ${limits.handshakeTimeoutMs} ms`));
     });
-    const state: LinkState = { is: "greeting", address, connection, deadline };
+    const state: LinkState = { type: "greeting", address, connection, deadline };
     this.#state = state;
-    const reader = new GreetingReader(checksum);
+    const reader = new HandshakeReader(checksum);
     let onBytes = (chunk: Uint8Array): void => {
       const progress = reader.push(chunk);
-      switch (progress.is) {
+      switch (progress.type) {
         case "incomplete":
           return;
         case "foreign":
           this.#fail(this.#refused(address, progress.problem));
           return;
         case "complete": {
-          const answer = decodeAnswer(progress.body);
+          const response = decodeHandshakeResponse(progress.body);
           const problem =
-            answer === null ? "its response is too short" : answerProblem(answer, identity, this.#peer.id);
+            response === null ? "its response is too short" : validateResponse(response, identity, this.#peer.id);
           if (problem !== null) {
-            this.#turnedAway(address, answer, problem);
+            this.#onRefused(address, response, problem);
             return;
           }
           deadline.cancel();
           onBytes = this.#open(address, connection);
           if (progress.rest.length > 0) onBytes(progress.rest);
-          this.#comeUp(connection);
+          this.#reportUp(connection);
         }
       }
     };
@@ -289,14 +289,14 @@ export class Link {
       if (this.#connection() === connection) onBytes(chunk);
     });
     connection.onDrain(() => {
-      if (this.#state.is === "up" && this.#state.connection === connection) this.#state.queuedBytes = 0;
+      if (this.#state.type === "up" && this.#state.connection === connection) this.#state.queuedBytes = 0;
     });
     connection.onClose((cause) => {
       if (this.#connection() !== connection) return;
-      const why = cause === null ? "the peer closed the connection" : cause.message;
-      this.#fail(this.#lost(why, cause ?? undefined));
+      const detail = cause === null ? "the peer closed the connection" : cause.message;
+      this.#fail(this.#lost(detail, cause ?? undefined));
     });
-    this.#saidInReturn = this.#peer.inReturn;
+    this.#sentDialBack = this.#peer.isDialBack;
     this.#sentBootstrapId = this.#context.bootstrapId;
     const hello = encodeHello(
       {
@@ -306,7 +306,7 @@ export class Link {
         from: identity.memberId,
         to: this.#peer.id,
         nonce: identity.nonce,
-        inReturn: this.#peer.inReturn,
+        isDialBack: this.#peer.isDialBack,
         addresses: advertised,
         bootstrapId: this.#sentBootstrapId,
       },
@@ -315,9 +315,9 @@ export class Link {
     connection.write([hello]);
   }
 
-  #turnedAway(address: Address, answer: Answer | null, problem: string): void {
+  #onRefused(address: Address, response: HandshakeResponse | null, problem: string): void {
     const { id } = this.#peer;
-    const removed = answer !== null && saysRemoved(answer, this.#context.identity, id);
+    const removed = response !== null && reportsRemoval(response, this.#context.identity, id);
     this.#fail(this.#refused(address, problem));
     if (removed) this.#events.removed(id);
   }
@@ -326,7 +326,7 @@ export class Link {
   #open(address: Address, connection: Connection): (chunk: Uint8Array) => void {
     const { checksum } = this.#context;
     const state: UpState = {
-      is: "up",
+      type: "up",
       address,
       connection,
       sequence: 0,
@@ -339,24 +339,24 @@ export class Link {
       silentIntervals: 0,
     };
     this.#state = state;
-    let foreignKind: number | null = null;
+    let unexpectedKind: number | null = null;
     // A sign of life has no payload, so nothing larger is taken.
     const reader = new FrameReader(1, checksum, (kind) => {
-      if (kind !== PONG) foreignKind = kind;
+      if (kind !== PONG) unexpectedKind = kind;
     });
     return (chunk) => {
       state.received = true;
       let problem = reader.push(chunk);
-      if (foreignKind !== null) problem ??= `a frame of kind ${foreignKind} on a send-only connection`;
+      if (unexpectedKind !== null) problem ??= `a frame of kind ${unexpectedKind} on a send-only connection`;
       if (problem !== null) this.#fail(this.#lost(`the peer sent ${problem}`));
     };
   }
 
-  #comeUp(connection: Connection): void {
+  #reportUp(connection: Connection): void {
     // What came behind the answer may have broken the link already.
     if (this.#connection() !== connection) return;
     this.#lastError = null;
-    this.#toldReasons.clear();
+    this.#loggedReasons.clear();
     this.#context.logger.info(
       { peer: idText(this.#peer.id), remote: connection.remote },
       `link to member ${idText(this.#peer.id)} is up`,
@@ -369,23 +369,23 @@ export class Link {
     this.#leaveState(reason);
     const { limits, random, logger } = this.#context;
     // Up to the whole wait before the first retry, which may so come at once; later between half and the whole.
-    const wait = Math.min(limits.maxRetryMs, limits.minRetryMs * 2 ** Math.min(this.#failures, 30));
-    const chance = random.uint32() / 2 ** 32;
-    this.#state = this.#waiting(this.#failures === 0 ? wait * chance : (wait * (1 + chance)) / 2);
+    const backoffMs = Math.min(limits.maxRetryMs, limits.minRetryMs * 2 ** Math.min(this.#failures, 30));
+    const jitter = random.uint32() / 2 ** 32;
+    this.#state = this.#waiting(this.#failures === 0 ? backoffMs * jitter : (backoffMs * (1 + jitter)) / 2);
     this.#failures++;
-    const news = !this.#toldReasons.has(reason.message);
-    if (this.#toldReasons.size >= MAX_TOLD_REASONS) this.#toldReasons.clear();
-    this.#toldReasons.add(reason.message);
+    const isNewReason = !this.#loggedReasons.has(reason.message);
+    if (this.#loggedReasons.size >= MAX_LOGGED_REASONS) this.#loggedReasons.clear();
+    this.#loggedReasons.add(reason.message);
     this.#lastError = reason.message;
     // A peer that stays away is told of once an address, not with each attempt.
-    logger[news ? "warn" : "debug"]({ peer: idText(this.#peer.id), code: reason.code }, reason.message);
+    logger[isNewReason ? "warn" : "debug"]({ peer: idText(this.#peer.id), code: reason.code }, reason.message);
     this.#events.lost(this.#peer.id, reason);
   }
 
   /** Gives up what the current state holds. */
   #leaveState(reason?: Error): void {
     const state = this.#state;
-    switch (state.is) {
+    switch (state.type) {
       case "waiting":
         state.retry.cancel();
         return;
@@ -405,7 +405,7 @@ export class Link {
 
   #connection(): Connection | null {
     const state = this.#state;
-    return state.is === "greeting" || state.is === "up" ? state.connection : null;
+    return state.type === "greeting" || state.type === "up" ? state.connection : null;
   }
 
   #unreachable(detail: string, cause?: unknown): QuorateError {
@@ -413,8 +413,8 @@ export class Link {
   }
 
   #refused(address: Address, detail: string): QuorateError {
-    const where = addressText(address);
-    const message = `member ${idText(this.#peer.id)}: no link with ${where}: ${detail}`;
+    const target = addressText(address);
+    const message = `member ${idText(this.#peer.id)}: no link with ${target}: ${detail}`;
     return this.#error("PEER_REFUSED", GrpcStatus.failedPrecondition, message);
   }
 

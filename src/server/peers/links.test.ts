@@ -2,22 +2,22 @@ import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import fc from "fast-check";
 import { addressOf, peer, portOf, seededRandom, type TestMemberOptions, text } from "./testing/member.ts";
-import { pair, send, texts, type World, world } from "./testing/world.ts";
+import { createWorld, send, startPair, texts, type World } from "./testing/world.ts";
 import { FrameKind } from "./transport.ts";
 
 const { engine, forward } = FrameKind;
 
 /** Bytes arrive in many small pieces. */
-function cutFine({ faults }: World): void {
+function fragmentWrites({ faults }: World): void {
   faults.chunking = true;
-  faults.cutRate = 0.9;
+  faults.splitRate = 0.9;
 }
 
 suite("links", () => {
   test("carry frames in order, whole, with sender, group and kind, however the network cuts them", async () => {
-    const w = await pair();
+    const w = await startPair();
     const random = seededRandom(5);
-    cutFine(w);
+    fragmentWrites(w);
     const sent: unknown[] = [];
     for (let i = 0; i < 200; i++) {
       const kind = i % 2 === 0 ? engine : forward;
@@ -28,14 +28,14 @@ suite("links", () => {
       if (i % 7 === 0) w.a.transport.flush();
     }
     w.a.transport.flush();
-    await w.pass(10);
+    await w.advance(10);
     assert.deepEqual(w.b.frames, sent);
     assert.deepEqual(w.a.frames, []);
     await w.close();
   });
 
   test("write all frames of a turn at once, and nothing before the flush", async () => {
-    const w = await pair();
+    const w = await startPair();
     const [connection] = w.network.dialled(portOf(2n));
     assert.ok(connection);
     let writes = 0;
@@ -45,11 +45,11 @@ suite("links", () => {
       return write(pieces);
     };
     for (let i = 0; i < 10; i++) send(w.a, 2n, `${i}`);
-    await w.pass(20);
+    await w.advance(20);
     assert.equal(w.b.frames.length, 0);
     w.a.transport.flush();
     assert.equal(writes, 1);
-    await w.pass(20);
+    await w.advance(20);
     assert.equal(w.b.frames.length, 10);
     w.a.transport.flush();
     assert.equal(writes, 1, "an empty flush writes nothing");
@@ -57,7 +57,7 @@ suite("links", () => {
   });
 
   test("drop and count what is sent while they are down; an unknown member has none", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     assert.equal(send(a, 2n, "x"), false);
     assert.equal(a.transport.link(2n), null);
@@ -70,28 +70,28 @@ suite("links", () => {
   });
 
   test("frames queued when the link breaks are dropped and counted, never sent on the next connection", async () => {
-    const w = await pair();
+    const w = await startPair();
     send(w.a, 2n, "one");
     send(w.a, 2n, "two");
     w.network.dialled(portOf(2n))[0]?.reset();
-    await w.pass(100);
+    await w.advance(100);
     w.a.transport.flush();
     assert.equal(w.a.transport.link(2n)?.droppedFrames, 2);
     send(w.a, 2n, "three");
     w.a.transport.flush();
-    await w.pass(10);
+    await w.advance(10);
     assert.deepEqual(texts(w.b), ["three"]);
     await w.close();
   });
 
   test("a loss is told once, at once, and the link comes back by itself", async () => {
-    const w = await pair();
+    const w = await startPair();
     w.network.dialled(portOf(2n))[0]?.reset();
-    await w.pass(1);
+    await w.advance(1);
     assert.deepEqual(w.a.events, ["up 2", "lost 2: member 2: link lost: ECONNRESET: the connection was reset"]);
     assert.equal(w.a.transport.link(2n)?.connected, false);
     assert.match(w.a.transport.link(2n)?.lastError ?? "", /ECONNRESET/);
-    await w.pass(100);
+    await w.advance(100);
     assert.equal(w.a.events.at(-1), "up 2");
     assert.equal(w.a.transport.link(2n)?.lastError, null);
     await w.close();
@@ -101,21 +101,21 @@ suite("links", () => {
     let total = 0;
     await fc.assert(
       fc.asyncProperty(fc.integer(), async (seed) => {
-        const w = await pair({}, seed);
+        const w = await startPair({}, seed);
         const random = seededRandom(seed);
-        cutFine(w);
+        fragmentWrites(w);
         w.faults.link("m1", "m2").maxDelayMs = 10;
         for (let i = 0; i < 120; i++) {
           send(w.a, 2n, `${i}`);
           if (random.uint32() % 3 === 0) w.a.transport.flush();
           if (random.uint32() % 15 === 0) w.network.dialled(portOf(2n))[0]?.reset();
           if (random.uint32() % 25 === 0) w.network.dialled(portOf(2n))[0]?.destroy();
-          await w.pass(random.uint32() % 12);
+          await w.advance(random.uint32() % 12);
         }
-        await w.pass(3000);
+        await w.advance(3000);
         send(w.a, 2n, "last");
         w.a.transport.flush();
-        await w.pass(1000);
+        await w.advance(1000);
         const arrived = texts(w.b);
         assert.equal(arrived.pop(), "last");
         const numbers = arrived.map(Number);
@@ -131,10 +131,10 @@ suite("links", () => {
   });
 
   test("retries come soon at first, then further and further apart, and go through the addresses in turn", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(2n, 7102, 7202, 7302)]);
-    await w.pass(20_000);
+    await w.advance(20_000);
     const { attempts } = w.network;
     assert.equal(attempts[0]?.at, 0);
     assert.deepEqual(
@@ -144,8 +144,8 @@ suite("links", () => {
     const waits = attempts.slice(1).map((attempt, i) => attempt.at - (attempts[i]?.at ?? 0) - 1);
     assert.ok((waits[0] ?? 99) <= 20, `first retry after ${waits[0]} ms`);
     waits.slice(1, 6).forEach((wait, i) => {
-      const whole = 20 * 2 ** (i + 1);
-      assert.ok(wait >= whole / 2 && wait <= whole, `retry ${i + 2} after ${wait} ms`);
+      const backoffMs = 20 * 2 ** (i + 1);
+      assert.ok(wait >= backoffMs / 2 && wait <= backoffMs, `retry ${i + 2} after ${wait} ms`);
     });
     assert.ok(Math.max(...waits) <= 1000);
     assert.ok(attempts.length >= 20 && attempts.length <= 60, `${attempts.length} attempts in 20 s`);
@@ -155,35 +155,35 @@ suite("links", () => {
   });
 
   test("a link that proved itself is retried soon again, however long the peer was away before", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(2n)]);
-    await w.pass(20_000);
+    await w.advance(20_000);
     await w.start({ id: 2n });
-    await w.pass(5000);
+    await w.advance(5000);
     assert.equal(a.events.at(-1), "up 2");
     w.network.dialled(portOf(2n))[0]?.reset();
-    await w.pass(25);
+    await w.advance(25);
     assert.equal(a.events.at(-1), "up 2");
     assert.match(a.events.at(-2) ?? "", /^lost 2/);
     await w.close();
   });
 
   test("a peer that stays away is logged once, not with each attempt", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(2n)]);
-    await w.pass(10_000);
+    await w.advance(10_000);
     assert.equal(a.log.filter((line) => line.startsWith("warn")).length, 1);
     await w.close();
   });
 
   test("a link that breaks whenever it is up is not retried without a pause", async () => {
-    const w = await pair();
+    const w = await startPair();
     const before = w.network.attempts.length;
     for (let ms = 0; ms < 5000; ms += 5) {
       w.network.dialled(portOf(2n))[0]?.reset();
-      await w.pass(5);
+      await w.advance(5);
     }
     const attempts = w.network.attempts.slice(before).filter((attempt) => attempt.port === portOf(2n));
     assert.ok(attempts.length < 25, `${attempts.length} attempts in 5 s`);
@@ -191,18 +191,18 @@ suite("links", () => {
   });
 
   test("a peer that does not answer the connection or the hello is given up in time", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
-    w.silence(1n, 2n);
+    w.partition(1n, 2n);
     a.transport.setPeers([peer(2n)]);
-    await w.pass(1100);
+    await w.advance(1100);
     assert.deepEqual(a.events, [
       "lost 2: member 2: cannot connect to m2:7002: ETIMEDOUT: no answer from m2:7002 within 1000 ms",
     ]);
     w.faults.heal("m1", "m2");
     await w.environmentAt(portOf(2n)).network.listen(addressOf(portOf(2n)), () => undefined);
     // The attempt under way ends, then one that is accepted and not answered.
-    await w.pass(4500);
+    await w.advance(4500);
     assert.equal(a.events.at(-1), "lost 2: member 2: m2:7002 did not respond within 2000 ms");
     await w.close();
   });
@@ -218,13 +218,13 @@ suite("who may talk to whom", () => {
       /another process has the same member ID/,
     ],
   ];
-  for (const [who, other, reason] of refusals) {
-    test(`${who} turns a peer away, and both ends know why`, async () => {
-      const w = world();
+  for (const [description, other, reason] of refusals) {
+    test(`${description} turns a peer away, and both ends know why`, async () => {
+      const w = createWorld();
       const a = await w.start({ id: 1n });
       const b = await w.start(other);
       a.transport.setPeers([peer(2n)]);
-      await w.pass(30);
+      await w.advance(30);
       assert.match(a.events[0] ?? "", /^lost 2: member 2: no link with m2:7002: /);
       assert.match(a.events[0] ?? "", reason);
       assert.match(a.transport.link(2n)?.lastError ?? "", reason);
@@ -236,74 +236,74 @@ suite("who may talk to whom", () => {
   }
 
   test("of two processes with one identity the one that is connected stays, until it is gone", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     const original = await w.start({ id: 2n });
     original.transport.setPeers([peer(1n)]);
-    await w.pass(30);
+    await w.advance(30);
     const copy = await w.start({ id: 2n, port: portOf(2n) + 100, seed: 9 });
     copy.transport.setPeers([peer(1n)]);
-    await w.pass(5_000);
+    await w.advance(5_000);
     assert.deepEqual(original.events, ["up 1"]);
     assert.match(copy.events.at(-1) ?? "", /2 is already connected: another process has the same member ID/);
     assert.equal(send(copy, 1n, "a vote"), false);
     assert.deepEqual(a.frames, []);
     await original.transport.close();
-    await w.pass(3_000);
+    await w.advance(3_000);
     assert.equal(copy.events.at(-1), "up 1");
     await w.close();
   });
 
   test("who goes on trying though it is turned away fills no log", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     const b = await w.start({ id: 2n, clusterId: 0xbadn });
     a.transport.setPeers([peer(2n)]);
-    await w.pass(10_000);
+    await w.advance(10_000);
     assert.ok(a.events.length > 5, "it tried again");
     assert.equal(b.log.filter((line) => /^warn .*rejected/.test(line)).length, 1);
     await w.close();
   });
 
   test("a member that dials itself notices", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(2n, portOf(1n))]);
-    await w.pass(30);
+    await w.advance(30);
     assert.match(a.events[0] ?? "", /the member connected to itself: check the peer URLs/);
     await w.close();
   });
 
   test("what answers and is no peer is recognised", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     await w.environmentAt(portOf(2n)).network.listen(addressOf(portOf(2n)), (connection) => {
       connection.write(text("HTTP/1.1 400 Bad Request\r\n\r\n"));
     });
     a.transport.setPeers([peer(2n)]);
-    await w.pass(10);
+    await w.advance(10);
     assert.match(a.events[0] ?? "", /it is not a Quorate peer \(it speaks HTTP/);
     await w.close();
   });
 
   test("a member is not its own peer", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(1n)]);
-    await w.pass(100);
+    await w.advance(100);
     assert.deepEqual(w.network.attempts, []);
     await w.close();
   });
 
   test("a member that is not in the list yet may come in, up to a number", async () => {
-    const w = world();
+    const w = createWorld();
     const a = await w.start({ id: 1n, limits: { maxUnknownPeers: 2 } });
     const others = [];
     for (const id of [2n, 3n, 4n]) {
       const other = await w.start({ id });
       other.transport.setPeers([peer(1n)]);
       others.push(other);
-      await w.pass(10);
+      await w.advance(10);
     }
     assert.deepEqual(
       others.map((other) => other.events[0]?.slice(0, 4)),
@@ -314,11 +314,11 @@ suite("who may talk to whom", () => {
     assert.ok(two && three && four);
     send(two, 1n, "from a stranger");
     two.transport.flush();
-    await w.pass(10);
+    await w.advance(10);
     assert.deepEqual(texts(a), ["from a stranger"]);
     // One that becomes known makes room.
     a.transport.setPeers([peer(2n)]);
-    await w.pass(2000);
+    await w.advance(2000);
     assert.equal(four.events.at(-1), "up 1");
     await w.close();
   });

@@ -14,7 +14,7 @@
 import type { Address, Connection, Environment, Listener, MemberId, Scheduled } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { addressText, amongListeners } from "../../shared/wire/urls.ts";
-import { Inbounds, type InboundsEvents } from "./acceptor.ts";
+import { Acceptor, type AcceptorEvents } from "./acceptor.ts";
 import { type Checksum, crc32 } from "./checksum.ts";
 import type { LinkTraffic, TransportContext } from "./context.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
@@ -67,7 +67,7 @@ export async function createTransport(options: TransportOptions): Promise<PeerTr
 }
 
 /** What a peer has sent. */
-interface Received {
+interface ReceivedTraffic {
   frames: number;
   bytes: number;
 }
@@ -75,22 +75,22 @@ interface Received {
 class Links implements PeerTransport {
   readonly #context: TransportContext;
   readonly #events: TransportEvents;
-  readonly #inbounds: Inbounds;
+  readonly #acceptor: Acceptor;
   /** Those of `setPeers`. */
-  #named: ReadonlyMap<MemberId, Peer> = new Map();
+  #listed: ReadonlyMap<MemberId, Peer> = new Map();
   /** Where those that are named or connected last said that they can be reached. */
-  readonly #told = new Map<MemberId, readonly Address[]>();
-  readonly #others: readonly Address[];
+  readonly #advertisedByPeer = new Map<MemberId, readonly Address[]>();
+  readonly #otherAddresses: readonly Address[];
   /** Those of `otherAddresses` at which nobody was named. */
-  #unnamed: readonly Address[] = [];
+  #unlistedAddresses: readonly Address[] = [];
   /** To all that are named, and back to those that are connected without being named. */
   readonly #links = new Map<MemberId, Link>();
   /** Links with frames for the next `flush`. */
   readonly #unflushed = new Set<Link>();
-  readonly #received = new Map<MemberId, Received>();
+  readonly #received = new Map<MemberId, ReceivedTraffic>();
   #listeners: Listener[] = [];
   /** Accepted before all listeners were there. */
-  #early: Connection[] | null = [];
+  #earlyConnections: Connection[] | null = [];
   #ticker: Scheduled | null = null;
   #closed = false;
 
@@ -101,13 +101,13 @@ class Links implements PeerTransport {
       throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, "the member id is 0, which stands for none");
     }
     const identity = { clusterId, memberId, nonce: random.uint64() };
-    this.#others = options.otherAddresses ?? [];
+    this.#otherAddresses = options.otherAddresses ?? [];
     const checksum = options.checksum ?? crc32;
     const advertised = options.advertisedAddresses ?? [];
     const bootstrapId = options.bootstrapId ?? 0n;
     this.#context = { clock, random, network, logger, identity, bootstrapId, advertised, limits, checksum };
     this.#events = options.events;
-    this.#inbounds = new Inbounds(this.#context, this.#inboundsEvents(options));
+    this.#acceptor = new Acceptor(this.#context, this.#acceptorEvents(options));
   }
 
   get addresses(): readonly Address[] {
@@ -115,20 +115,20 @@ class Links implements PeerTransport {
   }
 
   async listen(addresses: readonly Address[]): Promise<void> {
-    for (const address of addresses.map((one) => amongListeners(one, addresses))) {
+    for (const address of addresses.map((configured) => amongListeners(configured, addresses))) {
       try {
         this.#listeners.push(await this.#context.network.listen(address, (connection) => this.#accept(connection)));
       } catch (cause) {
         await this.close();
-        const why = isError(cause) ? cause.message : String(cause);
-        const message = `cannot listen for peers on ${addressText(address)}: ${why}`;
+        const detail = isError(cause) ? cause.message : String(cause);
+        const message = `cannot listen for peers on ${addressText(address)}: ${detail}`;
         throw new QuorateError("PEER_LISTEN", GrpcStatus.failedPrecondition, message, { cause });
       }
     }
     const { clock } = this.#context;
     clock.soon(() => {
-      const early = this.#early ?? [];
-      this.#early = null;
+      const early = this.#earlyConnections ?? [];
+      this.#earlyConnections = null;
       for (const connection of early) this.#accept(connection);
     });
     this.#scheduleTick();
@@ -149,22 +149,22 @@ class Links implements PeerTransport {
 
   setPeers(peers: readonly Peer[]): void {
     if (this.#closed) return;
-    const named = new Map<MemberId, Peer>();
-    for (const peer of peers) if (peer.id !== this.#context.identity.memberId) named.set(peer.id, peer);
-    this.#named = named;
-    this.#unnamed = without(
-      this.#others,
+    const listed = new Map<MemberId, Peer>();
+    for (const peer of peers) if (peer.id !== this.#context.identity.memberId) listed.set(peer.id, peer);
+    this.#listed = listed;
+    this.#unlistedAddresses = without(
+      this.#otherAddresses,
       peers.flatMap(({ addresses }) => addresses),
     );
-    this.#inbounds.sift();
-    for (const id of this.#links.keys()) if (!named.has(id)) this.#arrange(id);
-    for (const id of named.keys()) this.#arrange(id);
+    this.#acceptor.closeUnlisted();
+    for (const id of this.#links.keys()) if (!listed.has(id)) this.#reconcileLink(id);
+    for (const id of listed.keys()) this.#reconcileLink(id);
   }
 
   setBootstrapId(id: bigint): void {
     this.#context.bootstrapId = id;
     for (const link of this.#links.values()) link.announceBootstrapId();
-    this.#inbounds.checkBootstrapIds();
+    this.#acceptor.checkBootstrapIds();
   }
 
   link(peer: MemberId): LinkStatus | null {
@@ -184,9 +184,9 @@ class Links implements PeerTransport {
     for (const link of this.#links.values()) link.close();
     this.#links.clear();
     this.#unflushed.clear();
-    this.#inbounds.close("the member is shutting down");
-    for (const connection of this.#early ?? []) connection.destroy();
-    this.#early = null;
+    this.#acceptor.close("the member is shutting down");
+    for (const connection of this.#earlyConnections ?? []) connection.destroy();
+    this.#earlyConnections = null;
     const listeners = this.#listeners;
     this.#listeners = [];
     await Promise.all(listeners.map((listener) => listener.close()));
@@ -198,9 +198,9 @@ class Links implements PeerTransport {
     removed: (by) => this.#events.removed?.(by),
   };
 
-  #inboundsEvents({ describe, isRemoved, refusesFormat1, events }: TransportOptions): InboundsEvents {
+  #acceptorEvents({ describe, isRemoved, refusesFormat1, events }: TransportOptions): AcceptorEvents {
     return {
-      isNamed: (peer) => this.#named.has(peer),
+      isListed: (peer) => this.#listed.has(peer),
       isRemoved: isRemoved ?? (() => false),
       refusesFormat1: refusesFormat1 ?? (() => false),
       describe: describe ?? (() => new Uint8Array(0)),
@@ -212,50 +212,50 @@ class Links implements PeerTransport {
         }
         events.frame(peer, group, kind, payload);
       },
-      greeted: (peer, addresses) => this.#greeted(peer, addresses),
-      left: (peer) => this.#answer(peer),
+      connected: (peer, addresses) => this.#onPeerConnected(peer, addresses),
+      disconnected: (peer) => this.#onInboundChanged(peer),
     };
   }
 
   #accept(connection: Connection): void {
     if (this.#closed) connection.destroy();
-    else if (this.#early !== null) this.#early.push(connection);
-    else this.#inbounds.accept(connection);
+    else if (this.#earlyConnections !== null) this.#earlyConnections.push(connection);
+    else this.#acceptor.accept(connection);
   }
 
   /** Makes the link to one member what it should be: none, one to where it was named, or one to where it says it is. */
-  #arrange(id: MemberId): void {
+  #reconcileLink(id: MemberId): void {
     // What a link tells of its change may have led its owner to close everything.
     if (this.#closed) return;
-    const named = this.#named.get(id);
-    const told = this.#told.get(id) ?? [];
+    const listed = this.#listed.get(id);
+    const advertised = this.#advertisedByPeer.get(id) ?? [];
     const link = this.#links.get(id);
-    if (named === undefined && (told.length === 0 || !this.#inbounds.wantsLink(id))) {
+    if (listed === undefined && (advertised.length === 0 || !this.#acceptor.wantsLink(id))) {
       link?.close();
       if (link !== undefined) this.#unflushed.delete(link);
       this.#links.delete(id);
-      if (this.#inbounds.has(id)) return;
-      this.#told.delete(id);
+      if (this.#acceptor.has(id)) return;
+      this.#advertisedByPeer.delete(id);
       this.#received.delete(id);
       return;
     }
-    const elsewhere = told.length > 0 ? told : this.#unnamed;
-    const addresses = named === undefined ? told : [...named.addresses, ...without(elsewhere, named.addresses)];
-    const peer = { id, addresses, inReturn: named === undefined };
+    const fallback = advertised.length > 0 ? advertised : this.#unlistedAddresses;
+    const addresses = listed === undefined ? advertised : [...listed.addresses, ...without(fallback, listed.addresses)];
+    const peer = { id, addresses, isDialBack: listed === undefined };
     if (link === undefined) this.#links.set(id, new Link(this.#context, this.#linkEvents, peer));
     else link.update(peer);
   }
 
-  #greeted(peer: MemberId, addresses: readonly Address[]): void {
+  #onPeerConnected(peer: MemberId, addresses: readonly Address[]): void {
     if (!this.#received.has(peer)) this.#received.set(peer, { frames: 0, bytes: 0 });
-    this.#told.set(peer, addresses);
-    this.#answer(peer);
+    this.#advertisedByPeer.set(peer, addresses);
+    this.#onInboundChanged(peer);
   }
 
   /** Does what a peer's connection, or its end, asks for; tells of a link that ends with it. */
-  #answer(peer: MemberId): void {
+  #onInboundChanged(peer: MemberId): void {
     const wasUp = this.#links.get(peer)?.connected === true;
-    this.#arrange(peer);
+    this.#reconcileLink(peer);
     if (!wasUp || this.#links.has(peer)) return;
     const message = `member ${idText(peer)}: link lost: it is not in the member list and has no inbound connection`;
     this.#events.linkLost(peer, new QuorateError("PEER_LOST", GrpcStatus.unavailable, message));
@@ -265,12 +265,12 @@ class Links implements PeerTransport {
     const { clock, limits } = this.#context;
     this.#ticker = clock.after(limits.pingIntervalMs, () => {
       for (const link of this.#links.values()) link.tick();
-      this.#inbounds.tick();
+      this.#acceptor.tick();
       if (!this.#closed) this.#scheduleTick();
     });
   }
 }
 
 function without(addresses: readonly Address[], others: readonly Address[]): readonly Address[] {
-  return addresses.filter(({ host, port }) => !others.some((one) => one.host === host && one.port === port));
+  return addresses.filter(({ host, port }) => !others.some((other) => other.host === host && other.port === port));
 }

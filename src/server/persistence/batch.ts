@@ -12,10 +12,10 @@ import {
   aligned,
   encodeHeader,
   type LogRecord,
-  placeSeed,
   type RecordType,
   recordBytes,
   recordHeaderBytes,
+  seedAtOffset,
   RecordType as Type,
 } from "./record.ts";
 
@@ -24,7 +24,7 @@ const commitDataBytes = 16;
 export const commitRecordBytes: number = recordBytes(commitDataBytes);
 
 /** Data from this size on is not copied into the arena. */
-const ownPieceBytes = 16 * 1024;
+const zeroCopyMinBytes = 16 * 1024;
 /** Headers and small data are gathered in buffers of this size; the first is used again for each batch. */
 const arenaBytes = 128 * 1024;
 
@@ -66,7 +66,7 @@ export class BatchEncoder {
   #arena: Buffer = this.#firstArena;
   /** Bytes of the arena in use, and how many of them are already in `#pieces`. */
   #used = 0;
-  #taken = 0;
+  #emitted = 0;
   #pieces: Uint8Array[] = [];
   #bytes = 0;
   #records = 0;
@@ -79,7 +79,7 @@ export class BatchEncoder {
   begin(segmentSeed: number, offset: number, number: number): void {
     this.#arena = this.#firstArena;
     this.#used = 0;
-    this.#taken = 0;
+    this.#emitted = 0;
     this.#pieces = [];
     this.#bytes = 0;
     this.#records = 0;
@@ -91,16 +91,16 @@ export class BatchEncoder {
 
   add(record: LogRecord): void {
     const { data } = record;
-    const own = data.length >= ownPieceBytes;
-    this.#room(own ? recordHeaderBytes : recordBytes(data.length));
-    const seed = placeSeed(this.#seed, this.#offset + this.#bytes);
+    const isZeroCopy = data.length >= zeroCopyMinBytes;
+    this.#reserve(isZeroCopy ? recordHeaderBytes : recordBytes(data.length));
+    const seed = seedAtOffset(this.#seed, this.#offset + this.#bytes);
     this.#digest = encodeHeader(this.#arena, this.#used, record, this.#number, seed, this.#digest);
     this.#used += recordHeaderBytes;
     const padding = aligned(data.length) - data.length;
-    if (own) {
-      this.#cut();
+    if (isZeroCopy) {
+      this.#emitArena();
       this.#pieces.push(data);
-      this.#room(padding);
+      this.#reserve(padding);
     } else {
       this.#arena.set(data, this.#used);
       this.#used += data.length;
@@ -121,20 +121,20 @@ export class BatchEncoder {
     data.writeUInt32LE(this.#bytes, 12);
     const type: RecordType = Type.commit;
     this.add({ type, kind: 0, group: 0, index: this.#number, epoch: 0, data });
-    this.#cut();
+    this.#emitArena();
     return { pieces: this.#pieces, bytes: this.#bytes, chain };
   }
 
-  #room(bytes: number): void {
+  #reserve(bytes: number): void {
     if (this.#used + bytes <= this.#arena.length) return;
-    this.#cut();
+    this.#emitArena();
     this.#arena = Buffer.allocUnsafe(arenaBytes);
     this.#used = 0;
-    this.#taken = 0;
+    this.#emitted = 0;
   }
 
-  #cut(): void {
-    if (this.#used > this.#taken) this.#pieces.push(this.#arena.subarray(this.#taken, this.#used));
-    this.#taken = this.#used;
+  #emitArena(): void {
+    if (this.#used > this.#emitted) this.#pieces.push(this.#arena.subarray(this.#emitted, this.#used));
+    this.#emitted = this.#used;
   }
 }

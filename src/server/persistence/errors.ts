@@ -11,7 +11,7 @@ export function isMissing(error: unknown): boolean {
   return codeOf(error) === "ENOENT";
 }
 
-export function isNoDirectory(error: unknown): boolean {
+export function isNotDirectory(error: unknown): boolean {
   return codeOf(error) === "ENOTDIR";
 }
 
@@ -23,7 +23,7 @@ export function isIoError(error: unknown): boolean {
   return codeOf(error) === "EIO";
 }
 
-export function isTaken(error: unknown): boolean {
+export function isBusy(error: unknown): boolean {
   return codeOf(error) === "EBUSY";
 }
 

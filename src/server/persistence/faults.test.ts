@@ -5,7 +5,7 @@ import type { QuorateError } from "../../errors.ts";
 import { entry, Machine, membership, snapshotContent, takeSnapshot, writeOf } from "./testing/machine.ts";
 
 /** The segment that is written to, and where its content ends. */
-function tail(machine: Machine): { path: string; end: number } {
+function lastSegment(machine: Machine): { path: string; end: number } {
   const path =
     machine.disk.files
       .filter((name) => name.endsWith(".log"))
@@ -18,18 +18,18 @@ function tail(machine: Machine): { path: string; end: number } {
 }
 
 /** A log of `count` writes of one entry each, one sync each; ends without a tail hint. */
-async function logOf(machine: Machine, count: number): Promise<number[]> {
+async function writeLog(machine: Machine, count: number): Promise<number[]> {
   const { storage } = await machine.open();
   const ends: number[] = [];
   for (let index = 1; index <= count; index++) {
     storage.group(0).write(writeOf(index, { entries: [entry(index, 1)] }));
     await machine.settle();
-    ends.push(tail(machine).end);
+    ends.push(lastSegment(machine).end);
   }
   return ends;
 }
 
-function flip(machine: Machine, path: string, at: number): void {
+function flipBit(machine: Machine, path: string, at: number): void {
   machine.alter(path, (content) => {
     content[at] = (content[at] ?? 0) ^ 0x10;
   });
@@ -37,8 +37,8 @@ function flip(machine: Machine, path: string, at: number): void {
 
 test("scenario 44: remains of a batch that was being written are dropped, and said", async () => {
   const machine = new Machine(1);
-  const [, second = 0] = await logOf(machine, 3);
-  const { path, end } = tail(machine);
+  const [, second = 0] = await writeLog(machine, 3);
+  const { path, end } = lastSegment(machine);
   machine.crash();
   // Nothing vouches for the third write: no later batch, no hint. Its last sector never made it to the disk.
   machine.alter(path, (content) => content.fill(0, second + 40, end));
@@ -59,12 +59,12 @@ test("scenario 44: remains of a batch that was being written are dropped, and sa
 });
 
 test("scenario 44: a bad record in front of valid ones is damage, not a torn tail", async () => {
-  for (const where of [0, 1, 2]) {
+  for (const damagedBatch of [0, 1, 2]) {
     const machine = new Machine(2);
-    const ends = await logOf(machine, 4);
-    const { path } = tail(machine);
+    const ends = await writeLog(machine, 4);
+    const { path } = lastSegment(machine);
     machine.crash();
-    flip(machine, path, (ends[where] ?? 0) - 70);
+    flipBit(machine, path, (ends[damagedBatch] ?? 0) - 70);
     await assert.rejects(machine.open({ repairable: false }), (error: QuorateError) => {
       assert.equal(error.code, "DATA_CORRUPT");
       assert.match(error.message, /data\/log.*no known peer.*\.log at byte \d+.*Nothing was changed.*backup/);
@@ -72,13 +72,13 @@ test("scenario 44: a bad record in front of valid ones is damage, not a torn tai
     });
     const { recovered } = (await machine.open({ repairable: true })).storage.group(0);
     assert.equal(recovered.untrusted, true);
-    assert.equal(recovered.entries.length, where, "entries in front of the damage are handed out");
+    assert.equal(recovered.entries.length, damagedBatch, "entries in front of the damage are handed out");
   }
 });
 
 test("scenario 44: damage in a segment that is not the last is never a torn tail", async () => {
   const machine = new Machine(3);
-  await logOf(machine, 120);
+  await writeLog(machine, 120);
   const logs = machine.disk.files.filter((name) => name.endsWith(".log")).sort();
   assert.ok(logs.length >= 2, "the log has several segments");
   machine.crash();
@@ -86,7 +86,7 @@ test("scenario 44: damage in a segment that is not the last is never a torn tail
   const content = machine.contentOf(first);
   let end = content.length;
   while (content[end - 1] === 0) end--;
-  flip(machine, first, end - 30);
+  flipBit(machine, first, end - 30);
   await assert.rejects(machine.open({ repairable: false }), { code: "DATA_CORRUPT" });
   assert.equal((await machine.open()).storage.group(0).recovered.untrusted, true);
 });
@@ -94,14 +94,14 @@ test("scenario 44: damage in a segment that is not the last is never a torn tail
 test("a rotten last batch is told from a torn one by the tail hint, once that is written", async () => {
   for (const hinted of [false, true]) {
     const machine = new Machine(4);
-    const ends = await logOf(machine, 3);
-    const { path } = tail(machine);
+    const ends = await writeLog(machine, 3);
+    const { path } = lastSegment(machine);
     if (hinted) {
-      await machine.pass(2000);
+      await machine.advance(2000);
       await machine.settle();
     }
     machine.crash();
-    flip(machine, path, (ends[2] ?? 0) - 70);
+    flipBit(machine, path, (ends[2] ?? 0) - 70);
     const { recovered } = (await machine.open()).storage.group(0);
     assert.equal(recovered.untrusted, hinted);
     assert.equal(recovered.entries.length, 2);
@@ -110,8 +110,8 @@ test("a rotten last batch is told from a torn one by the tail hint, once that is
 
 test("any number of batches after the last tail hint can look torn, and their bytes are not cut off", async () => {
   const machine = new Machine(4);
-  const ends = await logOf(machine, 8);
-  const { path, end } = tail(machine);
+  const ends = await writeLog(machine, 8);
+  const { path, end } = lastSegment(machine);
   machine.crash();
   machine.alter(path, (content) => content.fill(0xaa, (ends[1] ?? 0) + 8, end));
   const damaged = machine.contentOf(path);
@@ -127,21 +127,21 @@ test("a log whose end was lost without a trace is noticed by the tail hint", asy
   const { storage } = await machine.open();
   storage.group(0).write(writeOf(1, { state: Buffer.from("vote") }));
   await storage.close();
-  machine.disk.lose(tail(machine).path);
+  machine.disk.lose(lastSegment(machine).path);
   await assert.rejects(machine.open({ repairable: false }), /ends before a batch that was known to be durable/);
   assert.equal((await machine.open()).storage.group(0).recovered.untrusted, true);
 });
 
 test("an engine's promise is kept where it can still be read, also behind damage", async () => {
   const machine = new Machine(6);
-  const ends = await logOf(machine, 2);
+  const ends = await writeLog(machine, 2);
   machine.crash();
   const { storage } = await machine.open();
   storage.group(0).write(writeOf(1, { state: Buffer.from("voted for 7") }));
   await machine.settle();
   machine.crash();
   const [first = ""] = machine.disk.files.filter((name) => name.endsWith(".log")).sort();
-  flip(machine, first, (ends[0] ?? 0) - 70);
+  flipBit(machine, first, (ends[0] ?? 0) - 70);
   const { recovered } = (await machine.open()).storage.group(0);
   assert.equal(recovered.untrusted, true);
   assert.equal(recovered.entries.length, 0);
@@ -170,16 +170,16 @@ test("scenario 45: a failed sync poisons the store, however the next one would e
     } else {
       group.write(writeOf(2, { entries: [entry(2, 1)] }));
     }
-    await machine.pass(1500);
+    await machine.advance(1500);
     await machine.settle();
     assert.ok(failed, `a sync of ${target} failed`);
     assert.equal(running.failures.length, 1, target);
     assert.equal((running.failures[0] as QuorateError).code, "STORAGE_FAILED");
-    const told = running.durable.get(0);
+    const lastDurable = running.durable.get(0);
     group.write(writeOf(target === "spare.new" ? 5 : 3, { state: Buffer.from("x") }));
-    await machine.pass(10_000);
+    await machine.advance(10_000);
     await machine.settle();
-    assert.equal(running.durable.get(0), told, "nothing becomes durable any more");
+    assert.equal(running.durable.get(0), lastDurable, "nothing becomes durable any more");
     await assert.rejects(takeSnapshot(group, { index: 1, epoch: 1, membership }, Buffer.from("s")), {
       code: "STORAGE_FAILED",
     });
@@ -187,7 +187,7 @@ test("scenario 45: a failed sync poisons the store, however the next one would e
     assert.equal(running.failures.length, 1, "told once");
     const after = await machine.open();
     const last = after.storage.group(0).recovered.entries.at(-1)?.index ?? 0;
-    assert.ok(last >= (told ?? 0), "what was told to be durable is there after a restart");
+    assert.ok(last >= (lastDurable ?? 0), "what was told to be durable is there after a restart");
   }
 });
 
@@ -217,7 +217,7 @@ test("scenario 47: a full disk is told early, writes wait in order, and go on wh
   await machine.settle();
   machine.disk.capacity = machine.disk.used;
   let number = 1;
-  const more = (count: number): void => {
+  const writeEntries = (count: number): void => {
     for (let added = 0; added < count; added++) {
       number++;
       group.write(writeOf(number, { entries: [entry(number, 1, Buffer.alloc(300, number))] }));
@@ -225,19 +225,19 @@ test("scenario 47: a full disk is told early, writes wait in order, and go on wh
   };
   // The next segment was made ahead: it still takes writes when no further one can be made.
   for (let step = 0; step < 10 && running.full.length === 0; step++) {
-    more(1);
+    writeEntries(1);
     await machine.settle();
-    await machine.pass(1);
+    await machine.advance(1);
   }
-  more(1);
+  writeEntries(1);
   await machine.settle();
   assert.deepEqual(running.full, [true]);
   assert.equal(running.durable.get(0), number, "told while writes still go through: the reserve");
-  more(60);
+  writeEntries(60);
   await machine.settle();
   const stuckAt = running.durable.get(0) ?? 0;
   assert.ok(stuckAt < number, "in the end the reserve is used up");
-  await machine.pass(5000);
+  await machine.advance(5000);
   await machine.settle();
   assert.equal(running.durable.get(0), stuckAt);
   await assert.rejects(takeSnapshot(group, { index: 1, epoch: 1, membership }, Buffer.alloc(100_000)), {
@@ -248,10 +248,10 @@ test("scenario 47: a full disk is told early, writes wait in order, and go on wh
   assert.deepEqual(running.failures, []);
   // Room again: everything goes through in order, and it is said.
   machine.disk.capacity = Number.POSITIVE_INFINITY;
-  await machine.pass(1100);
+  await machine.advance(1100);
   await machine.settle();
   assert.equal(running.durable.get(0), number);
-  await machine.pass(1100);
+  await machine.advance(1100);
   await machine.settle();
   assert.deepEqual(running.full, [true, false]);
   machine.crash();
@@ -264,7 +264,7 @@ test("scenario 47: a full disk is told early, writes wait in order, and go on wh
 
 test("scenario 47: a start on a full disk reads everything, a close drops only what nobody was told of", async () => {
   const machine = new Machine(10);
-  await logOf(machine, 20);
+  await writeLog(machine, 20);
   machine.crash();
   machine.disk.lose("data/log/spare");
   machine.disk.capacity = machine.disk.used;
@@ -273,7 +273,7 @@ test("scenario 47: a start on a full disk reads everything, a close drops only w
   running.storage.group(0).write(writeOf(1, { entries: [entry(21, 1)] }));
   await machine.settle();
   assert.deepEqual([running.full, running.durable.get(0)], [[true], undefined]);
-  assert.equal(await machine.orNever(running.storage.close().then(() => "closed")), "closed");
+  assert.equal(await machine.resultOrNull(running.storage.close().then(() => "closed")), "closed");
   machine.disk.capacity = Number.POSITIVE_INFINITY;
   const again = await machine.open({ repairable: false });
   assert.equal(again.storage.group(0).recovered.entries.length, 20);
@@ -291,14 +291,14 @@ test("scenario 49: a batch written to the wrong place is not taken for good at e
       group.write(writeOf(index, { entries: [entry(index, 1, Buffer.alloc(100, index))] }));
       await machine.settle();
     }
-    let gone = 0;
+    let logWrites = 0;
     machine.disk.misdirects = (path) =>
-      (path.endsWith(".log") || path.endsWith("spare")) && gone++ === 0 ? distance : 0;
+      (path.endsWith(".log") || path.endsWith("spare")) && logWrites++ === 0 ? distance : 0;
     for (let index = 61; index <= 64; index++) {
       group.write(writeOf(index, { entries: [entry(index, 1, Buffer.alloc(100, index))] }));
       await machine.settle();
     }
-    assert.ok(gone > 1);
+    assert.ok(logWrites > 1);
     machine.crash();
     await assert.rejects(machine.open({ repairable: false }), { code: "DATA_CORRUPT" });
     const { recovered } = (await machine.open()).storage.group(0);
@@ -318,7 +318,7 @@ test("a hung write holds back everything behind it and nothing in front of it", 
   group.write(writeOf(2, { entries: [entry(2, 1)] }));
   await machine.settle();
   group.write(writeOf(3, { entries: [entry(3, 1)] }));
-  await machine.pass(60_000);
+  await machine.advance(60_000);
   await machine.settle();
   assert.equal(running.durable.get(0), 1);
   machine.disk.hangs = () => false;
@@ -334,13 +334,13 @@ test("the disk begins within the call, not behind what else the caller's turn ha
   group.write(writeOf(1, { entries: [entry(1, 1)] }));
   await machine.settle();
   const { onOperation } = machine.disk;
-  let begun = 0;
+  let started = 0;
   machine.disk.onOperation = (...operation) => {
-    begun++;
+    started++;
     onOperation(...operation);
   };
   group.write(writeOf(2, { entries: [entry(2, 1)] }));
-  assert.ok(begun > 0);
+  assert.ok(started > 0);
   await machine.settle();
   assert.equal(running.durable.get(0), 2);
 });
@@ -354,7 +354,7 @@ test("scenario 40: a snapshot that is being read stays readable when newer ones 
   await takeSnapshot(group, { index: 1, epoch: 1, membership }, contents[0] ?? Buffer.of());
   const reader = await group.openSnapshot();
   assert.ok(reader !== null);
-  const begun = Buffer.from(await reader.read(0, 1000));
+  const firstBytes = Buffer.from(await reader.read(0, 1000));
   // Two in quick succession, while the first is being sent.
   await Promise.all([
     takeSnapshot(group, { index: 2, epoch: 1, membership }, contents[1] ?? Buffer.of()),
@@ -362,15 +362,15 @@ test("scenario 40: a snapshot that is being read stays readable when newer ones 
   ]);
   await group.release(3);
   const rest = Buffer.from(await reader.read(1000, 1_000_000));
-  assert.ok(Buffer.concat([begun, rest]).equals(contents[0] ?? Buffer.of()));
-  const kept = (): string[] => machine.disk.files.filter((path) => path.includes("snapshots/")).sort();
+  assert.ok(Buffer.concat([firstBytes, rest]).equals(contents[0] ?? Buffer.of()));
+  const snapshotFiles = (): string[] => machine.disk.files.filter((path) => path.includes("snapshots/")).sort();
   assert.deepEqual(
-    kept().map((path) => path.slice(-23)),
+    snapshotFiles().map((path) => path.slice(-23)),
     ["000000000000001-1.snap", "000000000000003-1.snap"].map((name) => `0${name}`),
   );
   await reader.close();
   await machine.settle();
-  assert.equal(kept().length, 1);
+  assert.equal(snapshotFiles().length, 1);
   assert.ok((await snapshotContent(group))?.equals(contents[2] ?? Buffer.of()));
 });
 
@@ -414,7 +414,7 @@ test("wrong local use is an assertion: gaps, numbers out of order, snapshots tha
   const { storage } = await machine.open();
   const group = storage.group(0);
   group.write(writeOf(1, { entries: [entry(1, 1)] }));
-  const wrong = [
+  const misuses = [
     () => group.write(writeOf(3, {})),
     () => storage.group(1).write(writeOf(1, { entries: [entry(2, 1)] })),
     () => storage.group(2).write(writeOf(1, { truncateFrom: 5 })),
@@ -423,7 +423,7 @@ test("wrong local use is an assertion: gaps, numbers out of order, snapshots tha
     () => storage.group(-1),
     () => group.recovered,
   ];
-  for (const use of wrong) assert.throws(use, { name: "InvariantViolation" });
+  for (const misuse of misuses) assert.throws(misuse, { name: "InvariantViolation" });
   await assert.rejects(group.release(1), { name: "InvariantViolation" });
 });
 

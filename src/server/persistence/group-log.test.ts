@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { GroupLog } from "./group-log.ts";
 
 /** The plainest thing that could do the same: a list of epochs. */
-class Plain {
+class ReferenceLog {
   before = { index: 0, epoch: 0 as number | null };
   epochs: number[] = [];
 
@@ -33,7 +33,7 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
 test("a log in runs says the same as a plain list of epochs", () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 30 }), (steps) => {
-      const plain = new Plain();
+      const model = new ReferenceLog();
       const log = new GroupLog({ index: 0, epoch: 0 });
       let epoch = 1;
       for (const step of steps) {
@@ -41,37 +41,37 @@ test("a log in runs says the same as a plain list of epochs", () => {
           case "append":
             if (step.newEpoch) epoch++;
             for (let added = 0; added < step.count; added++) {
-              plain.epochs.push(epoch);
-              log.append({ index: plain.last, epoch });
+              model.epochs.push(epoch);
+              log.append({ index: model.last, epoch });
             }
             break;
           case "truncate": {
-            const from = Math.max(1, plain.last + 1 - step.back);
+            const from = Math.max(1, model.last + 1 - step.back);
             epoch++;
-            if (from <= plain.before.index) plain.before = { index: from - 1, epoch: from === 1 ? 0 : null };
-            plain.epochs.length = Math.max(0, from - 1 - plain.before.index);
+            if (from <= model.before.index) model.before = { index: from - 1, epoch: from === 1 ? 0 : null };
+            model.epochs.length = Math.max(0, from - 1 - model.before.index);
             log.truncate(from);
             break;
           }
           case "reset":
-            plain.before = { index: plain.last + step.ahead, epoch };
-            plain.epochs = [];
-            log.reset({ index: plain.before.index, epoch });
+            model.before = { index: model.last + step.ahead, epoch };
+            model.epochs = [];
+            log.reset({ index: model.before.index, epoch });
             break;
           case "forget": {
-            const upTo = plain.before.index + Math.floor(step.part * plain.epochs.length);
-            plain.before = { index: upTo, epoch: plain.epochAt(upTo) };
-            plain.epochs = plain.epochs.slice(plain.epochs.length - (log.lastIndex - upTo));
+            const upTo = model.before.index + Math.floor(step.part * model.epochs.length);
+            model.before = { index: upTo, epoch: model.epochAt(upTo) };
+            model.epochs = model.epochs.slice(model.epochs.length - (log.lastIndex - upTo));
             log.forget(upTo);
           }
         }
-        assert.deepEqual([log.firstIndex, log.lastIndex], [plain.before.index + 1, plain.last]);
-        for (let index = 0; index <= plain.last + 2; index++) {
-          assert.equal(log.epochAt(index), plain.epochAt(index), `epoch of ${index}`);
+        assert.deepEqual([log.firstIndex, log.lastIndex], [model.before.index + 1, model.last]);
+        for (let index = 0; index <= model.last + 2; index++) {
+          assert.equal(log.epochAt(index), model.epochAt(index), `epoch of ${index}`);
         }
-        const last = plain.epochAt(plain.last);
-        assert.deepEqual(log.last, { index: plain.last, epoch: last ?? 0 });
-        assert.equal(log.holds({ index: plain.last, epoch: last ?? -1 }), last !== null);
+        const last = model.epochAt(model.last);
+        assert.deepEqual(log.last, { index: model.last, epoch: last ?? 0 });
+        assert.equal(log.contains({ index: model.last, epoch: last ?? -1 }), last !== null);
       }
     }),
     { numRuns: 300 },

@@ -54,7 +54,7 @@ export class GroupLog {
     return null;
   }
 
-  holds(position: Position): boolean {
+  contains(position: Position): boolean {
     return this.epochAt(position.index) === position.epoch;
   }
 

@@ -8,7 +8,7 @@ import type { Snapshots } from "./snapshots.ts";
 import type { GroupStorage, Recovered, SnapshotReader, SnapshotWriter } from "./storage.ts";
 import type { Wal } from "./wal.ts";
 
-const none = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 /** One group's part of the log: checks that writes fit what is there, and turns them into records. */
 export class LogGroup implements GroupStorage {
@@ -20,7 +20,7 @@ export class LogGroup implements GroupStorage {
   #state: Uint8Array | null;
   #untrusted: boolean;
   /** The disk does not know yet that the group is untrusted. */
-  #unmarked: boolean;
+  #needsUntrustedRecord: boolean;
   #lastWrite: number | null = null;
 
   constructor(id: GroupId, found: RecoveredGroup, isNew: boolean, wal: Wal, snapshots: Snapshots) {
@@ -30,7 +30,7 @@ export class LogGroup implements GroupStorage {
     this.#log = found.log;
     this.#state = found.state;
     this.#untrusted = found.untrusted;
-    this.#unmarked = isNew && found.untrusted;
+    this.#needsUntrustedRecord = isNew && found.untrusted;
     const { state, snapshot, entries, untrusted, findings } = found;
     this.#recovered = { state, snapshot, entries, untrusted, findings };
   }
@@ -50,19 +50,19 @@ export class LogGroup implements GroupStorage {
     const records: LogRecord[] = [];
     const group = this.#id;
     let highest = 0;
-    if (this.#unmarked) {
-      records.push({ type: RecordType.trust, kind: 1, group, index: 0, epoch: 0, data: none });
-      this.#unmarked = false;
+    if (this.#needsUntrustedRecord) {
+      records.push({ type: RecordType.trust, kind: 1, group, index: 0, epoch: 0, data: EMPTY });
+      this.#needsUntrustedRecord = false;
     }
     if (write.snapshot !== null) {
       const { index, epoch } = write.snapshot;
       records.push({
         type: RecordType.snapshot,
-        kind: this.#startBehind(write.snapshot),
+        kind: this.#restartAfterSnapshot(write.snapshot),
         group,
         index,
         epoch,
-        data: none,
+        data: EMPTY,
       });
       highest = index;
     }
@@ -70,7 +70,7 @@ export class LogGroup implements GroupStorage {
       const index = write.truncateFrom;
       if (!(index >= 1 && index <= this.#log.lastIndex + 1))
         throw new InvariantViolation(`cannot truncate from ${index}: last is ${this.#log.lastIndex}`);
-      records.push({ type: RecordType.truncate, kind: 0, group, index, epoch: 0, data: none });
+      records.push({ type: RecordType.truncate, kind: 0, group, index, epoch: 0, data: EMPTY });
       this.#log.truncate(index);
     }
     for (const { index, epoch, kind, data } of write.entries) {
@@ -88,8 +88,8 @@ export class LogGroup implements GroupStorage {
   markTrusted(): void {
     if (!this.#untrusted) return;
     this.#untrusted = false;
-    this.#unmarked = false;
-    const record = { type: RecordType.trust, kind: 0, group: this.#id, index: 0, epoch: 0, data: none };
+    this.#needsUntrustedRecord = false;
+    const record = { type: RecordType.trust, kind: 0, group: this.#id, index: 0, epoch: 0, data: EMPTY };
     this.#append(null, [record], 0);
   }
 
@@ -111,13 +111,13 @@ export class LogGroup implements GroupStorage {
     await this.#wal.release(this.#id, upTo);
   }
 
-  #startBehind(meta: SnapshotMeta): number {
+  #restartAfterSnapshot(meta: SnapshotMeta): number {
     const published = this.#snapshots.newest(this.#id);
     if (!(published !== null && published.index >= meta.index))
       throw new InvariantViolation(
         `the log of group ${this.#id} cannot start behind snapshot ${meta.index}: it is not published`,
       );
-    if (this.#log.holds(meta)) return ResetKind.keep;
+    if (this.#log.contains(meta)) return ResetKind.keep;
     this.#log.reset(meta);
     return ResetKind.drop;
   }

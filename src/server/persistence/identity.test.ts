@@ -7,7 +7,7 @@ import { decodeIdentity, encodeIdentity, identityName, readIdentityFile } from "
 import { entry, Machine, testIdentity, writeOf } from "./testing/machine.ts";
 
 /** A disk that answers everything with one error. */
-function refusing(code: string): Disk {
+function failingDisk(code: string): Disk {
   const refuse = () => Promise.reject(Object.assign(new Error(code), { code }));
   return new Proxy({}, { get: () => refuse }) as Disk;
 }
@@ -25,13 +25,13 @@ test("an identity is one line that people can read, and is noticed when it was c
 });
 
 test("a directory that cannot be one is named as it was given, not by a file in it", async () => {
-  assert.equal(await readIdentityFile(refusing("ENOENT"), "/data"), "missing");
+  assert.equal(await readIdentityFile(failingDisk("ENOENT"), "/data"), "missing");
   const cases = { ENOTDIR: "it is a file, or one of its parents is", EACCES: "this user has no read permission" };
-  for (const [code, why] of Object.entries(cases)) {
-    const message = `cannot use /data as data directory: ${why}`;
-    await assert.rejects(readIdentityFile(refusing(code), "/data"), { code: "DATA_DIR", message });
+  for (const [code, detail] of Object.entries(cases)) {
+    const message = `cannot use /data as data directory: ${detail}`;
+    await assert.rejects(readIdentityFile(failingDisk(code), "/data"), { code: "DATA_DIR", message });
   }
-  await assert.rejects(readIdentityFile(refusing("EIO"), "/data"), { message: "EIO" });
+  await assert.rejects(readIdentityFile(failingDisk("EIO"), "/data"), { message: "EIO" });
 });
 
 test("a directory of another version is not taken for a damaged one", async () => {

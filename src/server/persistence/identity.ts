@@ -4,7 +4,7 @@
  */
 import type { Disk } from "../../environment.ts";
 import { checksum } from "./checksum.ts";
-import { isDenied, isMissing, isNoDirectory, wrongDirectory } from "./errors.ts";
+import { isDenied, isMissing, isNotDirectory, wrongDirectory } from "./errors.ts";
 import type { StorageIdentity } from "./storage.ts";
 import { readWhole } from "./whole-file.ts";
 
@@ -15,7 +15,7 @@ const maxIdentityBytes = 4096;
 
 export function encodeIdentity(identity: StorageIdentity): Buffer {
   const body = bodyOf(identity);
-  return Buffer.from(`${JSON.stringify({ ...body, checksum: sumOf(body) })}\n`);
+  return Buffer.from(`${JSON.stringify({ ...body, checksum: checksumOf(body) })}\n`);
 }
 
 /** Null if the text is damaged or of a format that is not known here. */
@@ -30,10 +30,10 @@ export function decodeIdentity(bytes: Uint8Array): StorageIdentity | null {
  * The format of an intact file that only another version can read; null: this one can, or it is damaged. Every format has
  * its number, and ends with a checksum of what is before it. It stands for all files of the directory.
  */
-function foreignFormat(bytes: Uint8Array): number | null {
+function unsupportedFormat(bytes: Uint8Array): number | null {
   const { checksum: sum, ...body } = parse(bytes);
   const { format } = body;
-  return typeof format === "number" && format !== formatVersion && sum === sumOf(body) ? format : null;
+  return typeof format === "number" && format !== formatVersion && sum === checksumOf(body) ? format : null;
 }
 
 function parse(bytes: Uint8Array): Readonly<Record<string, unknown>> {
@@ -58,7 +58,7 @@ function bodyOf(identity: StorageIdentity): Readonly<Record<string, unknown>> {
   };
 }
 
-function sumOf(body: Readonly<Record<string, unknown>>): string {
+function checksumOf(body: Readonly<Record<string, unknown>>): string {
   return checksum(Buffer.from(JSON.stringify(body)), 0)
     .toString(16)
     .padStart(8, "0");
@@ -90,13 +90,13 @@ export async function readIdentityFile(
     bytes = await readWhole(disk, `${directory}/${identityName}`, maxIdentityBytes);
   } catch (error) {
     if (isMissing(error)) return "missing";
-    if (isNoDirectory(error))
+    if (isNotDirectory(error))
       throw wrongDirectory(`cannot use ${directory} as data directory: it is a file, or one of its parents is`, error);
     if (isDenied(error))
       throw wrongDirectory(`cannot use ${directory} as data directory: this user has no read permission`, error);
     throw error;
   }
-  const format = foreignFormat(bytes);
+  const format = unsupportedFormat(bytes);
   if (format === null) return decodeIdentity(bytes) ?? "damaged";
   throw wrongDirectory(
     `${directory} has the format ${format}, and this version of quorate reads format ${formatVersion}: use the version that wrote it`,

@@ -1,7 +1,7 @@
 /** Opening a data directory: whose it is, what it holds, and what may be believed of it. */
 import type { Clock, Disk, GroupId, Logger, Random } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
-import { asError, corrupt, isDenied, isTaken, repairAdvice, wrongDirectory } from "./errors.ts";
+import { asError, corrupt, isBusy, isDenied, repairAdvice, wrongDirectory } from "./errors.ts";
 import { GroupLog } from "./group-log.ts";
 import { LogGroup } from "./group-storage.ts";
 import {
@@ -14,7 +14,7 @@ import {
 } from "./identity.ts";
 import { type RecoveredGroup, type RecoveredLog, recoverLog } from "./recover.ts";
 import { defaultReusePolicy, type ReusePolicy, removeRecycled } from "./recycled-segments.ts";
-import { reaffirm } from "./resync-tail.ts";
+import { resyncTail } from "./resync-tail.ts";
 import { sequenceOf } from "./segment.ts";
 import { setAside, setCopyAside } from "./set-aside.ts";
 import { Snapshots } from "./snapshots.ts";
@@ -24,8 +24,8 @@ import { Wal } from "./wal.ts";
 
 /** Bytes of a segment, unless said otherwise. */
 export const defaultSegmentBytes: number = 64 * 1024 * 1024;
-const leastSegmentBytes = 4096;
-const mostSegmentBytes = 256 * 1024 * 1024;
+const minSegmentBytes = 4096;
+const maxSegmentBytes = 256 * 1024 * 1024;
 
 export const logName = "log";
 export const snapshotsName = "snapshots";
@@ -70,12 +70,12 @@ export async function openStorage(
   options: StorageOptions,
 ): Promise<Storage> {
   const segmentBytes = options.segmentBytes ?? defaultSegmentBytes;
-  if (!(segmentBytes >= leastSegmentBytes && segmentBytes <= mostSegmentBytes && segmentBytes % 8 === 0))
+  if (!(segmentBytes >= minSegmentBytes && segmentBytes <= maxSegmentBytes && segmentBytes % 8 === 0))
     throw new InvariantViolation(
-      `segmentBytes is ${segmentBytes}: it must be a multiple of 8 from ${leastSegmentBytes} to ${mostSegmentBytes}`,
+      `segmentBytes is ${segmentBytes}: it must be a multiple of 8 from ${minSegmentBytes} to ${maxSegmentBytes}`,
     );
   const { disk } = environment;
-  const lock = await takeDirectory(disk, directory);
+  const lock = await lockDirectory(disk, directory);
   try {
     return await open(environment, directory, options, segmentBytes, lock);
   } catch (error) {
@@ -93,25 +93,25 @@ async function open(
 ): Promise<Storage> {
   const { disk, clock, random, logger } = environment;
   const { events, repairable, segmentReuse = defaultReusePolicy } = options;
-  const found = await readTail(disk, directory);
-  const identity = await establish(environment, directory, options, found);
-  const known = await readTail(disk, directory);
+  const initialTail = await readTail(disk, directory);
+  const identity = await loadOrCreateIdentity(environment, directory, options, initialTail);
+  const storedTail = await readTail(disk, directory);
 
   // They are there, unless somebody tidied up too much: what was in them counts as lost then, like any other file.
   for (const name of [logName, snapshotsName]) await disk.makeDirectory(`${directory}/${name}`);
-  const links: { wal: Wal | null } = { wal: null };
+  const walRef: { wal: Wal | null } = { wal: null };
   const snapshots = new Snapshots({
     disk,
     random,
     logger,
     directory: `${directory}/${snapshotsName}`,
     identity,
-    barrier: () => links.wal?.barrier() ?? Promise.resolve(),
-    failed: (error) => links.wal?.fail(error),
-    full: () => links.wal?.freeSpace(),
+    barrier: () => walRef.wal?.barrier() ?? Promise.resolve(),
+    failed: (error) => walRef.wal?.fail(error),
+    full: () => walRef.wal?.freeSpace(),
   });
   const loaded = await snapshots.load();
-  const hint = known !== null && sameIdentity(known.identity, identity) ? known.hint : null;
+  const hint = storedTail !== null && sameIdentity(storedTail.identity, identity) ? storedTail.hint : null;
   const log = await recoverLog({
     disk,
     directory: `${directory}/${logName}`,
@@ -120,7 +120,7 @@ async function open(
     snapshots: loaded.newest,
     repairable,
   });
-  await reaffirm(disk, [directory, `${directory}/${logName}`, `${directory}/${snapshotsName}`], log.segments.at(-1));
+  await resyncTail(disk, [directory, `${directory}/${logName}`, `${directory}/${snapshotsName}`], log.segments.at(-1));
   const groups = withFindings(log, loaded.findings);
   for (const [group, { findings }] of groups) {
     for (const finding of findings) logger.warn({ group, directory }, finding);
@@ -128,11 +128,11 @@ async function open(
   const lastSegment = log.segments.at(-1);
   if (log.rest === "damaged" && lastSegment !== undefined) await setCopyAside(environment, lastSegment.path);
   for (const path of loaded.damaged) await setAside(environment, path);
-  await snapshots.tidy();
+  await snapshots.removeObsolete();
   await removeRecycled(disk, `${directory}/${logName}`);
 
-  const tail = await TailFile.open(disk, directory, identity, known);
-  const resets = [...groups].filter(([, group]) => group.reset).map(([id]) => id);
+  const tail = await TailFile.open(disk, directory, identity, storedTail);
+  const resets = [...groups].filter(([, group]) => group.needsReset).map(([id]) => id);
   const wal = new Wal(
     {
       disk,
@@ -160,8 +160,8 @@ async function open(
       resets,
     },
   );
-  links.wal = wal;
-  return new MemberStorage(identity, wal, snapshots, tail, lock, groups, log.unknown);
+  walRef.wal = wal;
+  return new MemberStorage(identity, wal, snapshots, tail, lock, groups, log.emptyGroup);
 }
 
 class MemberStorage implements Storage {
@@ -170,8 +170,8 @@ class MemberStorage implements Storage {
   readonly #snapshots: Snapshots;
   readonly #tail: TailFile;
   readonly #lock: { release(): Promise<void> };
-  readonly #found: Map<GroupId, RecoveredGroup>;
-  readonly #unknown: RecoveredGroup;
+  readonly #recoveredGroups: Map<GroupId, RecoveredGroup>;
+  readonly #emptyGroup: RecoveredGroup;
   readonly #groups = new Map<GroupId, LogGroup>();
   #closing: Promise<void> | null = null;
 
@@ -182,15 +182,15 @@ class MemberStorage implements Storage {
     tail: TailFile,
     lock: { release(): Promise<void> },
     found: Map<GroupId, RecoveredGroup>,
-    unknown: RecoveredGroup,
+    emptyGroup: RecoveredGroup,
   ) {
     this.identity = identity;
     this.#wal = wal;
     this.#snapshots = snapshots;
     this.#tail = tail;
     this.#lock = lock;
-    this.#found = found;
-    this.#unknown = unknown;
+    this.#recoveredGroups = found;
+    this.#emptyGroup = emptyGroup;
   }
 
   get bytes(): number {
@@ -202,9 +202,9 @@ class MemberStorage implements Storage {
     if (group === undefined) {
       if (!(Number.isInteger(id) && id >= 0 && id < 2 ** 32))
         throw new InvariantViolation(`${id} is no group: it must be a 32-bit number`);
-      const found = this.#found.get(id);
-      this.#found.delete(id);
-      const recovered = found ?? { ...this.#unknown, log: new GroupLog({ index: 0, epoch: 0 }) };
+      const found = this.#recoveredGroups.get(id);
+      this.#recoveredGroups.delete(id);
+      const recovered = found ?? { ...this.#emptyGroup, log: new GroupLog({ index: 0, epoch: 0 }) };
       group = new LogGroup(id, recovered, found === undefined, this.#wal, this.#snapshots);
       this.#groups.set(id, group);
     }
@@ -234,7 +234,7 @@ class MemberStorage implements Storage {
 }
 
 /** Creates the directory if necessary, and locks it. */
-export async function takeDirectory(disk: Disk, directory: string): Promise<{ release(): Promise<void> }> {
+export async function lockDirectory(disk: Disk, directory: string): Promise<{ release(): Promise<void> }> {
   try {
     await disk.makeDirectory(directory);
     await disk.syncDirectory(parentOf(directory)).catch((error: unknown) => {
@@ -244,7 +244,7 @@ export async function takeDirectory(disk: Disk, directory: string): Promise<{ re
     return await disk.lock(directory);
   } catch (error) {
     const reason = asError(error).message;
-    if (isTaken(error)) throw wrongDirectory(reason, error);
+    if (isBusy(error)) throw wrongDirectory(reason, error);
     throw wrongDirectory(`cannot use ${directory} as data directory: ${reason}; choose a writable directory`, error);
   }
 }
@@ -256,22 +256,22 @@ function parentOf(directory: string): string {
 }
 
 /** Says whose directory it is; makes it the wanted one's if it is nobody's. */
-async function establish(
+async function loadOrCreateIdentity(
   environment: StorageEnvironment,
   directory: string,
-  { identity: wanted, allowOtherFiles = false }: StorageOptions,
-  known: Tail | null,
+  { identity: expected, allowOtherFiles = false }: StorageOptions,
+  storedTail: Tail | null,
 ): Promise<StorageIdentity> {
   const { disk, logger } = environment;
-  const written = await readIdentityFile(disk, directory);
-  if (written !== "missing" && written !== "damaged") return checked(directory, wanted, written);
-  if (known !== null && (written === "damaged" || (await isUsed(disk, directory)))) {
-    const identity = checked(directory, wanted, known.identity);
-    logger.warn({ directory }, `the file ${identityName} is ${written}: restored it from its second copy`);
+  const stored = await readIdentityFile(disk, directory);
+  if (stored !== "missing" && stored !== "damaged") return checkIdentity(directory, expected, stored);
+  if (storedTail !== null && (stored === "damaged" || (await isUsed(disk, directory)))) {
+    const identity = checkIdentity(directory, expected, storedTail.identity);
+    logger.warn({ directory }, `the file ${identityName} is ${stored}: restored it from its second copy`);
     await writeIdentityFile(disk, directory, identity);
     return identity;
   }
-  if (written === "damaged") {
+  if (stored === "damaged") {
     throw corrupt(`the file ${directory}/${identityName} is damaged, and so is its second copy. ${repairAdvice}`);
   }
   const names = (await disk.list(directory)).filter((name) => !isIgnoredName(name));
@@ -282,7 +282,7 @@ async function establish(
   const others = allowOtherFiles ? names.filter((name) => !unfinishedNames.includes(name)) : [];
   if (others.length > 0)
     logger.warn({ directory, files: others.slice(0, 10) }, "the new data directory holds unrelated files");
-  const foreign = await foreignName(
+  const foreign = await findUnexpectedEntry(
     disk,
     directory,
     names.filter((name) => !others.includes(name)),
@@ -293,21 +293,25 @@ async function establish(
         "choose an empty directory",
     );
   }
-  if (wanted === null)
+  if (expected === null)
     throw wrongDirectory(`${directory} contains no member data yet; a member identity is required to initialize it`);
-  await create(disk, directory, wanted);
-  return wanted;
+  await create(disk, directory, expected);
+  return expected;
 }
 
-function checked(directory: string, wanted: StorageIdentity | null, written: StorageIdentity): StorageIdentity {
-  if (wanted === null || sameIdentity(wanted, written)) return written;
+function checkIdentity(directory: string, expected: StorageIdentity | null, stored: StorageIdentity): StorageIdentity {
+  if (expected === null || sameIdentity(expected, stored)) return stored;
   throw wrongDirectory(
-    `${directory} belongs to ${describeIdentity(written)}; this is ${describeIdentity(wanted)}. Use this member's own data directory, or an empty one`,
+    `${directory} belongs to ${describeIdentity(stored)}; this is ${describeIdentity(expected)}. Use this member's own data directory, or an empty one`,
   );
 }
 
 /** The first entry that an interrupted `create` cannot have left: it makes two empty directories, then its files. */
-async function foreignName(disk: Disk, directory: string, names: readonly string[]): Promise<string | undefined> {
+async function findUnexpectedEntry(
+  disk: Disk,
+  directory: string,
+  names: readonly string[],
+): Promise<string | undefined> {
   const unknown = names.find((name) => !unfinishedNames.includes(name));
   if (unknown !== undefined) return unknown;
   const folders = [logName, snapshotsName].filter((name) => names.includes(name));
@@ -354,7 +358,7 @@ function withFindings(
 ): Map<GroupId, RecoveredGroup> {
   const groups = new Map(log.groups);
   for (const [id, found] of findings) {
-    const group = groups.get(id) ?? { ...log.unknown, log: new GroupLog({ index: 0, epoch: 0 }) };
+    const group = groups.get(id) ?? { ...log.emptyGroup, log: new GroupLog({ index: 0, epoch: 0 }) };
     groups.set(id, { ...group, findings: [...found, ...group.findings] });
   }
   return groups;

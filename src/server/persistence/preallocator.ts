@@ -11,47 +11,47 @@ const stepBytes = 256 * 1024;
 /** 16 MB a second at most. Without a spare the log grows its file: slower, but nobody waits. */
 const pauseMs = 16;
 /** While the spare is far ahead of its turn: a disk shared by several members has better things to do. */
-const restMs = 256;
+const longPauseMs = 256;
 /** The spare is ready when this part of the segment before it is in use. */
-const readyAt = 0.5;
+const readyAtUsage = 0.5;
 const zeros = new Uint8Array(stepBytes);
 export const retryMs = 1000;
 
 const spareName = "spare";
 const unfinishedName = "spare.new";
 /** A spare outside of these sizes is none of ours. */
-const leastSpareBytes = 4096;
-const mostSpareBytes = 256 * 1024 * 1024;
+const minSpareBytes = 4096;
+const maxSpareBytes = 256 * 1024 * 1024;
 
-export interface SpareEvents {
+export interface PreallocatorEvents {
   /** There is no room for a next segment; or there is again. */
   full(isFull: boolean): void;
   failed(error: unknown): void;
 }
 
 /** How much of the segment before the spare is in use, from 0 to 1. */
-export type Usage = () => number;
+export type SegmentUsage = () => number;
 
 /** A finished spare. Its file is still called `path`. */
-export interface Spare {
+export interface PreallocatedSegment {
   readonly file: DiskFile;
   readonly path: string;
   readonly bytes: number;
 }
 
-export class SpareSegment {
+export class Preallocator {
   readonly #disk: Disk;
   readonly #clock: Clock;
   readonly #directory: string;
-  readonly #usage: Usage;
-  readonly #events: SpareEvents;
-  #ready: Spare | null = null;
+  readonly #usage: SegmentUsage;
+  readonly #events: PreallocatorEvents;
+  #ready: PreallocatedSegment | null = null;
   #working: Promise<void> | null = null;
   #retry: Scheduled | null = null;
   #closed = false;
   #endPause: (() => void) | null = null;
 
-  constructor(disk: Disk, clock: Clock, directory: string, usage: Usage, events: SpareEvents) {
+  constructor(disk: Disk, clock: Clock, directory: string, usage: SegmentUsage, events: PreallocatorEvents) {
     this.#disk = disk;
     this.#clock = clock;
     this.#directory = directory;
@@ -74,7 +74,7 @@ export class SpareSegment {
    */
   prepare(bytes: number): void {
     if (this.#closed || this.#ready !== null || this.#working !== null || this.#retry !== null) return;
-    this.#working = this.#make(bytes)
+    this.#working = this.#preallocate(bytes)
       .then((spare) => {
         this.#ready = spare;
         this.#events.full(false);
@@ -94,14 +94,14 @@ export class SpareSegment {
   }
 
   /** Hands over the spare, if it is ready. */
-  take(): Spare | null {
+  take(): PreallocatedSegment | null {
     const spare = this.#ready;
     this.#ready = null;
     return spare;
   }
 
   /** Takes back a spare that could not be used. */
-  giveBack(spare: Spare): void {
+  giveBack(spare: PreallocatedSegment): void {
     this.#ready = spare;
   }
 
@@ -115,9 +115,9 @@ export class SpareSegment {
     this.#ready = null;
   }
 
-  async #make(bytes: number): Promise<Spare> {
+  async #preallocate(bytes: number): Promise<PreallocatedSegment> {
     const path = `${this.#directory}/${spareName}`;
-    const found = await this.#find(path);
+    const found = await this.#openExisting(path);
     if (found !== null) return found;
     const unfinished = `${this.#directory}/${unfinishedName}`;
     await this.#disk.remove(unfinished);
@@ -127,7 +127,7 @@ export class SpareSegment {
         file,
         bytes,
         () => this.#closed,
-        (done) => this.#pause(this.#usage() * bytes > done * readyAt ? pauseMs : restMs),
+        (done) => this.#pause(this.#usage() * bytes > done * readyAtUsage ? pauseMs : longPauseMs),
       );
       await this.#disk.rename(unfinished, path);
       await this.#disk.syncDirectory(this.#directory);
@@ -152,12 +152,12 @@ export class SpareSegment {
   }
 
   /** A spare of an earlier life. Its content does not matter: old bytes never pass under a new header. */
-  async #find(path: string): Promise<Spare | null> {
+  async #openExisting(path: string): Promise<PreallocatedSegment | null> {
     const names = await this.#disk.list(this.#directory);
     if (!names.includes(spareName)) return null;
     const file = await this.#disk.open(path, "write");
     const bytes = await file.size();
-    if (bytes >= leastSpareBytes && bytes <= mostSpareBytes) return { file, path, bytes };
+    if (bytes >= minSpareBytes && bytes <= maxSpareBytes) return { file, path, bytes };
     await file.close();
     await this.#disk.remove(path);
     return null;

@@ -4,7 +4,7 @@ import { readDirectory } from "./read-directory.ts";
 import { entry, Machine, membership, takeSnapshot, writeOf } from "./testing/machine.ts";
 
 /** A member that took a snapshot, wrote on and was killed. */
-async function killed(): Promise<Machine> {
+async function killedMember(): Promise<Machine> {
   const machine = new Machine(1);
   const { storage } = await machine.open();
   const group = storage.group(0);
@@ -27,14 +27,14 @@ async function read(machine: Machine): Promise<{ indexes: number[]; snapshot: nu
 }
 
 test("all that a dead member had is read, and nothing is changed", async () => {
-  const machine = await killed();
+  const machine = await killedMember();
   const before = content(machine);
   assert.deepEqual(await read(machine), { indexes: [3, 4, 5, 6], snapshot: 2, findings: 0 });
   assert.deepEqual(content(machine), before);
 });
 
 test("of a damaged log it reads what is in front of the damage, and says so", async () => {
-  const machine = await killed();
+  const machine = await killedMember();
   const [log = ""] = machine.disk.files.filter((path) => path.endsWith(".log"));
   machine.alter(log, (bytes) => bytes.fill(0xff, bytes.indexOf("entry 5 of 1"), bytes.indexOf("entry 5 of 1") + 5));
   const before = content(machine);

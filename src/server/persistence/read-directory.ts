@@ -3,7 +3,7 @@
  * is left out, and said; what nobody may have been told is durable is given out, too.
  */
 import type { Disk, GroupId } from "../../environment.ts";
-import { asError, isTaken, wrongDirectory } from "./errors.ts";
+import { asError, isBusy, wrongDirectory } from "./errors.ts";
 import { identityName, readIdentityFile } from "./identity.ts";
 import { logName, type StorageEnvironment, snapshotsName } from "./open-storage.ts";
 import { recoverLog } from "./recover.ts";
@@ -27,7 +27,7 @@ export async function readDirectory(
   group: GroupId,
 ): Promise<DirectoryContent> {
   const identity = await readStoredIdentity(disk, directory);
-  const known = await readTail(disk, directory);
+  const storedTail = await readTail(disk, directory);
   const lock = await lockForReading(disk, directory);
   try {
     const snapshots = new Snapshots({
@@ -44,14 +44,14 @@ export async function readDirectory(
       disk,
       directory: `${directory}/${logName}`,
       identity,
-      hint: known?.hint ?? null,
+      hint: storedTail?.hint ?? null,
       snapshots: newest,
       repairable: true,
     });
-    const { state, snapshot, entries, untrusted, findings: ofLog } = log.groups.get(group) ?? log.unknown;
+    const { state, snapshot, entries, untrusted, findings: logFindings } = log.groups.get(group) ?? log.emptyGroup;
     return {
       identity,
-      recovered: { state, snapshot, entries, untrusted, findings: [...(findings.get(group) ?? []), ...ofLog] },
+      recovered: { state, snapshot, entries, untrusted, findings: [...(findings.get(group) ?? []), ...logFindings] },
       openSnapshot: () => snapshots.open(group),
       close: () => lock.release(),
     };
@@ -63,10 +63,10 @@ export async function readDirectory(
 
 /** From the identity file or its second copy. @throws QuorateError DATA_DIR if neither is readable */
 export async function readStoredIdentity(disk: Disk, directory: string): Promise<StorageIdentity> {
-  const written = await readIdentityFile(disk, directory);
-  if (written !== "missing" && written !== "damaged") return written;
+  const stored = await readIdentityFile(disk, directory);
+  if (stored !== "missing" && stored !== "damaged") return stored;
   const copy = await readTail(disk, directory);
-  if (copy === null) throw wrongDirectory(`${directory} contains no member data: ${identityName} is ${written}`);
+  if (copy === null) throw wrongDirectory(`${directory} contains no member data: ${identityName} is ${stored}`);
   return copy.identity;
 }
 
@@ -75,7 +75,7 @@ export async function lockForReading(disk: Disk, directory: string): Promise<{ r
   try {
     return await disk.lock(directory, { keepStale: true });
   } catch (error) {
-    if (isTaken(error)) throw wrongDirectory(asError(error).message, error);
+    if (isBusy(error)) throw wrongDirectory(asError(error).message, error);
     // No member can run where a lock cannot be created, as on a read-only copy.
     return { release: () => Promise.resolve() };
   }

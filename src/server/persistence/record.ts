@@ -61,7 +61,7 @@ export interface LogRecord {
 }
 
 /** A record as found: where, and in which batch. */
-export interface FoundRecord extends LogRecord {
+export interface DecodedRecord extends LogRecord {
   /** Offset of the first byte behind it. */
   readonly end: number;
   /** Lower 16 bits of the batch's number. */
@@ -81,7 +81,7 @@ export function aligned(bytes: number): number {
 }
 
 /** What the checksums of a record at this offset of a segment start from. */
-export function placeSeed(segmentSeed: number, offset: number): number {
+export function seedAtOffset(segmentSeed: number, offset: number): number {
   return mix(segmentSeed, offset / 8);
 }
 
@@ -113,22 +113,22 @@ export function encodeHeader(
 }
 
 /** What a place in a segment may hold. `data damaged`: the header is good and says how far the record reaches. */
-export type Found =
-  | { readonly is: "record"; readonly record: FoundRecord }
-  | { readonly is: "data damaged"; readonly record: Omit<FoundRecord, "data"> }
-  | { readonly is: "nothing" };
+export type DecodeResult =
+  | { readonly type: "record"; readonly record: DecodedRecord }
+  | { readonly type: "data damaged"; readonly record: Omit<DecodedRecord, "data"> }
+  | { readonly type: "nothing" };
 
-const nothing: Found = { is: "nothing" };
+const noRecord: DecodeResult = { type: "nothing" };
 
 /** Reads the record at `at`, if there is one whose place this is. Data is a view into `from`. */
-export function decodeRecord(from: Buffer, at: number, limit: number, segmentSeed: number): Found {
-  if (!looksLikeHeader(from, at, limit)) return nothing;
-  const seed = placeSeed(segmentSeed, at);
+export function decodeRecord(from: Buffer, at: number, limit: number, segmentSeed: number): DecodeResult {
+  if (!looksLikeHeader(from, at, limit)) return noRecord;
+  const seed = seedAtOffset(segmentSeed, at);
   const headerChecksum = from.readUInt32LE(at);
-  if (checksum(from.subarray(at + 4, at + recordHeaderBytes), seed) !== headerChecksum) return nothing;
+  if (checksum(from.subarray(at + 4, at + recordHeaderBytes), seed) !== headerChecksum) return noRecord;
   const index = readNumber(from, at + 24);
   const epoch = readNumber(from, at + 32);
-  if (index === null || epoch === null) return nothing;
+  if (index === null || epoch === null) return noRecord;
   const length = from.readUInt32LE(at + 8);
   const dataChecksum = from.readUInt32LE(at + 4);
   const dataAt = at + recordHeaderBytes;
@@ -138,10 +138,13 @@ export function decodeRecord(from: Buffer, at: number, limit: number, segmentSee
   const group = from.readUInt32LE(at + 16);
   const end = at + recordBytes(length);
   const header = { type, kind, batch, group, index, epoch, end, headerChecksum, dataChecksum };
-  if (dataAt + length > limit) return { is: "data damaged", record: header };
+  if (dataAt + length > limit) return { type: "data damaged", record: header };
   const data = from.subarray(dataAt, dataAt + length);
-  if ((length === 0 ? seed : checksum(data, seed)) !== dataChecksum) return { is: "data damaged", record: header };
-  return { is: "record", record: { type, kind, batch, group, index, epoch, end, headerChecksum, dataChecksum, data } };
+  if ((length === 0 ? seed : checksum(data, seed)) !== dataChecksum) return { type: "data damaged", record: header };
+  return {
+    type: "record",
+    record: { type, kind, batch, group, index, epoch, end, headerChecksum, dataChecksum, data },
+  };
 }
 
 /** A cheap look that sorts out zeros and most else, before the checksum is worked out. */

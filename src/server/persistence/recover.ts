@@ -20,13 +20,13 @@ export interface RecoveredGroup {
   readonly untrusted: boolean;
   readonly findings: readonly string[];
   /** The log on disk does not say so yet: it must be told to start anew at `log.last`. */
-  readonly reset: boolean;
+  readonly needsReset: boolean;
 }
 
 export interface RecoveredLog {
   readonly groups: ReadonlyMap<GroupId, RecoveredGroup>;
   /** For a group of which nothing was found. */
-  readonly unknown: RecoveredGroup;
+  readonly emptyGroup: RecoveredGroup;
   /** The segments that hold the log, oldest first. */
   readonly segments: readonly ReplayedSegment[];
   /** Segments outside the log whose entries a snapshot covers. */
@@ -59,7 +59,7 @@ export async function recoverLog(options: RecoverOptions): Promise<RecoveredLog>
   const chain = linkChain(files);
   const { result, skipped } = await bestReplay(options, chain);
 
-  const hinted = hint === null ? "none" : hintBeyond(hint, result) ? "beyond" : "reached";
+  const hinted = hint === null ? "none" : isHintBeyondLog(hint, result) ? "beyond" : "reached";
   const lost = result.end === "damaged" || hinted === "beyond";
   const lastGood = result.segments.at(-1);
   const salvageFrom =
@@ -68,37 +68,37 @@ export async function recoverLog(options: RecoverOptions): Promise<RecoveredLog>
     ? await salvageStates(disk, chain, result.stoppedAt, salvageFrom)
     : new Map<GroupId, Uint8Array>();
 
-  const conclude = (id: GroupId | null): RecoveredGroup => {
+  const recoverGroup = (id: GroupId | null): RecoveredGroup => {
     const found = id === null ? undefined : result.groups.get(id);
     const snapshot = (id === null ? undefined : snapshots.get(id)) ?? null;
     const state = (id === null ? undefined : states.get(id)) ?? found?.state ?? null;
-    const joined = join(found, snapshot);
-    const marked = found?.marked ?? false;
+    const joined = joinWithSnapshot(found, snapshot);
+    const markedUntrusted = found?.markedUntrusted ?? false;
     const evidence: GroupEvidence = {
       end: result.end,
       hint: hinted,
       cover: joined.gap ? "gap" : "whole",
-      marked,
+      markedUntrusted,
       repairable: options.repairable,
     };
     const { verdict, reasons } = decide(evidence);
-    const place = result.where === "" ? "" : ` (${result.where})`;
-    if (verdict === "refuse") throw refusal(directory, id, reasons, place);
-    const findings = reasons.length === 0 ? [] : [`${reasons.join("; ")}${place}`];
+    const location = result.where === "" ? "" : ` (${result.where})`;
+    if (verdict === "refuse") throw unrepairableError(directory, id, reasons, location);
+    const findings = reasons.length === 0 ? [] : [`${reasons.join("; ")}${location}`];
     if (skipped !== "") findings.push(`skipped a damaged segment: snapshots cover all of its entries (${skipped})`);
-    const { log, entries, reset } = joined;
-    return { log, entries, state, snapshot, untrusted: verdict === "distrust", findings, reset };
+    const { log, entries, needsReset } = joined;
+    return { log, entries, state, snapshot, untrusted: verdict === "distrust", findings, needsReset };
   };
 
   const groups = new Map<GroupId, RecoveredGroup>();
   const ids = new Set([...result.groups.keys(), ...snapshots.keys(), ...states.keys()]);
-  for (const id of [...ids].sort((one, other) => one - other)) groups.set(id, conclude(id));
+  for (const id of [...ids].sort((one, other) => one - other)) groups.set(id, recoverGroup(id));
   const used = new Set(result.segments.map(({ sequence }) => sequence));
   const unused = files.filter(({ sequence }) => !used.has(sequence)).map(({ path }) => path);
   const isIntact = !lost && skipped === "" && [...groups.values()].every(({ untrusted }) => !untrusted);
   return {
     groups,
-    unknown: conclude(null),
+    emptyGroup: recoverGroup(null),
     segments: result.segments,
     orphans: isIntact ? unused : [],
     unusable: isIntact ? [] : unused,
@@ -125,9 +125,9 @@ async function findSegments(disk: Disk, directory: string, identity: StorageIden
     } finally {
       await file.close();
     }
-    const own =
+    const isOwn =
       header?.sequence === sequence && header.clusterId === identity.clusterId && header.memberId === identity.memberId;
-    files.push({ sequence, path, size, header: own ? header : null });
+    files.push({ sequence, path, size, header: isOwn ? header : null });
   }
   return files.sort((one, other) => one.sequence - other.sequence);
 }
@@ -155,26 +155,26 @@ async function bestReplay(
   chain: readonly SegmentFile[],
 ): Promise<{ result: Replay; skipped: string }> {
   const { disk, snapshots, hint } = options;
-  const witnessed = hint?.batch ?? 0;
-  const whole = await replay({ disk, chain, from: 0, snapshots, witnessed });
+  const hintBatch = hint?.batch ?? 0;
+  const whole = await replay({ disk, chain, from: 0, snapshots, hintBatch });
   let last = whole;
   while (last.end === "damaged" && last.stoppedAt + 1 < chain.length) {
-    last = await replay({ disk, chain, from: last.stoppedAt + 1, snapshots, witnessed });
-    const covered = [...last.groups].every(([id, group]) => !join(group, snapshots.get(id) ?? null).gap);
+    last = await replay({ disk, chain, from: last.stoppedAt + 1, snapshots, hintBatch });
+    const covered = [...last.groups].every(([id, group]) => !joinWithSnapshot(group, snapshots.get(id) ?? null).gap);
     if (last.end !== "damaged" && covered) return { result: last, skipped: whole.where };
   }
   return { result: whole, skipped: "" };
 }
 
-function hintBeyond(hint: TailHint, result: Replay): boolean {
+function isHintBeyondLog(hint: TailHint, result: Replay): boolean {
   if (hint.batch > result.batch) return true;
-  return result.witness !== null && result.witness !== hint.chain;
+  return result.chainAtHint !== null && result.chainAtHint !== hint.chain;
 }
 
-interface Joined {
+interface JoinedLog {
   readonly log: GroupLog;
   readonly entries: readonly Entry[];
-  readonly reset: boolean;
+  readonly needsReset: boolean;
   readonly gap: boolean;
 }
 
@@ -182,22 +182,27 @@ interface Joined {
  * Puts a log behind a snapshot. A snapshot holds only what a quorum agreed on: where the log does not hold its position,
  * all of the log gives way, as when a snapshot from a leader is installed.
  */
-function join(found: GroupReplay | undefined, snapshot: SnapshotMeta | null): Joined {
+function joinWithSnapshot(found: GroupReplay | undefined, snapshot: SnapshotMeta | null): JoinedLog {
   const base: Position = snapshot ?? { index: 0, epoch: 0 };
-  const anew = (gap: boolean): Joined => ({ log: new GroupLog(base), entries: [], reset: true, gap });
-  if (found === undefined) return { ...anew(false), reset: snapshot !== null };
+  const emptyLog = (gap: boolean): JoinedLog => ({ log: new GroupLog(base), entries: [], needsReset: true, gap });
+  if (found === undefined) return { ...emptyLog(false), needsReset: snapshot !== null };
   const { log, entries } = found;
-  if (log.lastIndex < base.index) return anew(false);
-  if (log.firstIndex > base.index + 1) return anew(true);
+  if (log.lastIndex < base.index) return emptyLog(false);
+  if (log.firstIndex > base.index + 1) return emptyLog(true);
   const epoch = log.epochAt(base.index);
-  if (epoch !== null && epoch !== base.epoch) return anew(false);
-  return { log, entries, reset: false, gap: false };
+  if (epoch !== null && epoch !== base.epoch) return emptyLog(false);
+  return { log, entries, needsReset: false, gap: false };
 }
 
-function refusal(directory: string, group: GroupId | null, reasons: readonly string[], place: string): Error {
-  const whose = group === null ? "" : ` of group ${group}`;
+function unrepairableError(
+  directory: string,
+  group: GroupId | null,
+  reasons: readonly string[],
+  location: string,
+): Error {
+  const groupText = group === null ? "" : ` of group ${group}`;
   return corrupt(
-    `the data${whose} in ${directory} cannot be trusted, and no known peer can repair it: ${reasons.join("; ")}${place}. ` +
+    `the data${groupText} in ${directory} cannot be trusted, and no known peer can repair it: ${reasons.join("; ")}${location}. ` +
       `Nothing was changed. ${repairAdvice}`,
   );
 }

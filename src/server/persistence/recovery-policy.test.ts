@@ -27,15 +27,15 @@ test("what a group may believe: every case of the evidence", () => {
   for (const end of ["clean", "torn", "damaged"] as const) {
     for (const hint of ["none", "reached", "beyond"] as const) {
       for (const cover of ["whole", "gap"] as const) {
-        for (const marked of both) {
+        for (const markedUntrusted of both) {
           for (const repairable of both) {
-            const evidence: GroupEvidence = { end, hint, cover, marked, repairable };
+            const evidence: GroupEvidence = { end, hint, cover, markedUntrusted, repairable };
             const { verdict, reasons } = decide(evidence);
             counts[verdict]++;
-            const lossless = end !== "damaged" && hint !== "beyond" && cover === "whole" && !marked;
+            const lossless = end !== "damaged" && hint !== "beyond" && cover === "whole" && !markedUntrusted;
             const expected = lossless ? "trust" : repairable ? "distrust" : "refuse";
             assert.equal(verdict, expected, JSON.stringify(evidence));
-            const facts = [end !== "clean", hint === "beyond", cover === "gap", marked].filter(Boolean).length;
+            const facts = [end !== "clean", hint === "beyond", cover === "gap", markedUntrusted].filter(Boolean).length;
             assert.equal(reasons.length, facts, "each fact that is not as it should be is told");
           }
         }

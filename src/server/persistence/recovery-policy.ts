@@ -36,7 +36,7 @@ export interface GroupEvidence {
   /** Entries follow on the newest good snapshot (or on nothing, from index 1): or some in between are missing. */
   readonly cover: "whole" | "gap";
   /** An earlier start found a loss, and no leader has made it good since. */
-  readonly marked: boolean;
+  readonly markedUntrusted: boolean;
   /** Peers may have what is lost here. */
   readonly repairable: boolean;
 }
@@ -62,7 +62,8 @@ export function decide(evidence: GroupEvidence): Decision {
   if (evidence.end === "damaged") losses.push("the log is damaged before batches that were already synced");
   if (evidence.hint === "beyond") losses.push("the log ends before a batch that was known to be durable");
   if (evidence.cover === "gap") losses.push("entries between the newest good snapshot and the log are missing");
-  if (evidence.marked) losses.push("data loss found at an earlier start has not been repaired by a leader yet");
+  if (evidence.markedUntrusted)
+    losses.push("data loss found at an earlier start has not been repaired by a leader yet");
   const verdict = losses.length === 0 ? "trust" : evidence.repairable ? "distrust" : "refuse";
   return { verdict, reasons: [...reasons, ...losses] };
 }

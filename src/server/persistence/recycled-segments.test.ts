@@ -20,7 +20,7 @@ async function coveredLog(seed: number, { pauseMs = 0, bytes = LARGE } = {}) {
     for (const end = index + count; index < end; ) {
       index++;
       group.write(writeOf(index, { entries: [entry(index, 1, dataOf(index, bytes))] }));
-      await (pauseMs > 0 ? machine.pass(pauseMs) : machine.settle());
+      await (pauseMs > 0 ? machine.advance(pauseMs) : machine.settle());
     }
   };
   await write(SNAPSHOT.index);
@@ -31,9 +31,9 @@ async function coveredLog(seed: number, { pauseMs = 0, bytes = LARGE } = {}) {
 test("a busy log reuses released segments, and a clean stop leaves no old records or files", async () => {
   const { machine, group, write, storage } = await coveredLog(1);
   await group.release(SNAPSHOT.index);
-  const [kept, bytes] = [recycled(machine).length, storage.bytes];
+  const [recycledCount, bytes] = [recycled(machine).length, storage.bytes];
   await write(10);
-  assert.equal(recycled(machine).length, kept - 2);
+  assert.equal(recycled(machine).length, recycledCount - 2);
   assert.equal(storage.bytes, bytes);
   await storage.close();
   assert.deepEqual(recycled(machine), []);
@@ -50,7 +50,7 @@ test("a crash at any step of reuse loses no durable entry and revives no old one
       if (++operations === step) machine.crashAt = number;
       onOperation(number, ...rest);
     };
-    await machine.orNever(group.release(SNAPSHOT.index));
+    await machine.resultOrNull(group.release(SNAPSHOT.index));
     await write(15);
     crashed = operations >= step;
     machine.disk.onOperation = onOperation;
@@ -81,7 +81,7 @@ test("kept segments are deleted when the log becomes idle", async () => {
   const { machine, group } = await coveredLog(3);
   await group.release(SNAPSHOT.index);
   assert.notDeepEqual(recycled(machine), []);
-  await machine.pass(BUSY_MS);
+  await machine.advance(BUSY_MS);
   assert.deepEqual(recycled(machine), []);
 });
 

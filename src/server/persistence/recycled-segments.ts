@@ -6,7 +6,7 @@
  */
 import type { Clock, Disk, Scheduled } from "../../environment.ts";
 import { isFull } from "./errors.ts";
-import type { Spare } from "./preallocator.ts";
+import type { PreallocatedSegment } from "./preallocator.ts";
 
 const PREFIX = "recycled-";
 /** About the longest log between two snapshots. */
@@ -29,7 +29,7 @@ interface Context {
   readonly segmentReuse: ReusePolicy;
 }
 
-type Released = Pick<Spare, "path" | "bytes">;
+type Released = Pick<PreallocatedSegment, "path" | "bytes">;
 
 /** Deletes the files that a crash has left in the log's directory. */
 export async function removeRecycled(disk: Disk, directory: string): Promise<void> {
@@ -83,7 +83,7 @@ export class RecycledSegments {
     return true;
   }
 
-  async take(): Promise<Spare | null> {
+  async take(): Promise<PreallocatedSegment | null> {
     const next = this.#files.shift();
     return next === undefined ? null : { ...next, file: await this.#context.disk.open(next.path, "write") };
   }

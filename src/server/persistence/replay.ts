@@ -5,7 +5,7 @@ import { unreachable } from "../../errors.ts";
 import type { Entry, EntryKind, Position, SnapshotMeta } from "../consensus/engine.ts";
 import { corrupt, repairAdvice } from "./errors.ts";
 import { GroupLog } from "./group-log.ts";
-import { CheckpointFlag, type FoundRecord, RecordType, ResetKind } from "./record.ts";
+import { CheckpointFlag, type DecodedRecord, RecordType, ResetKind } from "./record.ts";
 import type { LogEnd } from "./recovery-policy.ts";
 import { logEnd } from "./recovery-policy.ts";
 import { inspectRest, scanBatches } from "./scan.ts";
@@ -30,18 +30,18 @@ export class GroupReplay {
   readonly entries: Entry[] = [];
   state: Uint8Array | null = null;
   /** A loss was found once and not made good. */
-  marked = false;
+  markedUntrusted = false;
   readonly #snapshotIndex: number;
-  readonly #keep: (data: Uint8Array) => Uint8Array;
+  readonly #copyData: (data: Uint8Array) => Uint8Array;
 
-  constructor(before: Position, snapshotIndex: number, keep: (data: Uint8Array) => Uint8Array) {
+  constructor(before: Position, snapshotIndex: number, copyData: (data: Uint8Array) => Uint8Array) {
     this.log = new GroupLog(before);
     this.#snapshotIndex = snapshotIndex;
-    this.#keep = keep;
+    this.#copyData = copyData;
   }
 
   /** Why the record cannot follow those applied so far, or null if it can. */
-  problemWith({ type, index }: FoundRecord): string | null {
+  validate({ type, index }: DecodedRecord): string | null {
     const last = this.log.lastIndex;
     if (type === RecordType.entry && index !== last + 1) return `entry ${index} does not follow entry ${last}`;
     if (type === RecordType.truncate && index === 0) return "it truncates the log from index 0";
@@ -51,14 +51,14 @@ export class GroupReplay {
     return null;
   }
 
-  apply(record: FoundRecord): void {
+  apply(record: DecodedRecord): void {
     const { type, kind, index, epoch, data } = record;
     switch (type) {
       case RecordType.entry:
         this.log.append({ index, epoch });
         // The snapshot holds what this entry did.
         if (index <= this.#snapshotIndex) return;
-        this.entries.push({ index, epoch, kind: kind as EntryKind, data: this.#keep(data) });
+        this.entries.push({ index, epoch, kind: kind as EntryKind, data: this.#copyData(data) });
         return;
       case RecordType.truncate:
         this.log.truncate(index);
@@ -70,14 +70,14 @@ export class GroupReplay {
         this.entries.length = 0;
         return;
       case RecordType.state:
-        this.state = this.#keep(data);
+        this.state = this.#copyData(data);
         return;
       case RecordType.checkpoint:
-        this.state = (kind & CheckpointFlag.hasState) === 0 ? null : this.#keep(data);
-        this.marked = (kind & CheckpointFlag.untrusted) !== 0;
+        this.state = (kind & CheckpointFlag.hasState) === 0 ? null : this.#copyData(data);
+        this.markedUntrusted = (kind & CheckpointFlag.untrusted) !== 0;
         return;
       case RecordType.trust:
-        this.marked = kind === 1;
+        this.markedUntrusted = kind === 1;
         return;
       case RecordType.commit:
         return;
@@ -109,7 +109,7 @@ export interface Replay {
   readonly batch: number;
   readonly chain: number;
   /** The chain behind the batch that was asked for; null if it was not met. */
-  readonly witness: number | null;
+  readonly chainAtHint: number | null;
   /** Where and what is damaged or torn, for people. */
   readonly where: string;
 }
@@ -121,20 +121,20 @@ export interface ReplayOptions {
   readonly from: number;
   readonly snapshots: ReadonlyMap<GroupId, SnapshotMeta>;
   /** Number of the batch whose chain is wanted. */
-  readonly witnessed: number;
+  readonly hintBatch: number;
 }
 
 /** Walks the chain up to its end or the first damage. */
 export async function replay(options: ReplayOptions): Promise<Replay> {
-  const { disk, chain, snapshots, witnessed } = options;
+  const { disk, chain, snapshots, hintBatch } = options;
   const groups = new Map<GroupId, GroupReplay>();
   const segments: ReplayedSegment[] = [];
-  const keep = createSlabs();
+  const copyData = createSlabs();
   let buffer: Buffer | undefined;
   let tail = { batch: 0, chain: 0 };
-  let witness: number | null = null;
+  let chainAtHint: number | null = null;
   const stop = (end: LogEnd, stoppedAt: number, where: string): Replay => {
-    return { groups, end, stoppedAt, segments, ...tail, witness, where };
+    return { groups, end, stoppedAt, segments, ...tail, chainAtHint, where };
   };
 
   for (let at = options.from; at < chain.length; at++) {
@@ -156,18 +156,18 @@ export async function replay(options: ReplayOptions): Promise<Replay> {
       chain: header.previousChain,
     };
     let lastBatch = segmentHeaderBytes;
-    const scanned = scanBatches(bytes, limit, start, (records, batch, chainBehind, offset) => {
+    const scanned = scanBatches(bytes, limit, start, (records, batch, chainHash, offset) => {
       lastBatch = offset;
-      if (batch === witnessed) witness = chainBehind;
+      if (batch === hintBatch) chainAtHint = chainHash;
       for (const record of records) {
         let group = groups.get(record.group);
         if (group === undefined) {
           // A checkpoint brings the position of a log whose earlier segments are gone; any other log begins with it.
           const before = record.type === RecordType.checkpoint ? record : { index: 0, epoch: 0 };
-          group = new GroupReplay(before, snapshots.get(record.group)?.index ?? 0, keep);
+          group = new GroupReplay(before, snapshots.get(record.group)?.index ?? 0, copyData);
           groups.set(record.group, group);
         }
-        const problem = group.problemWith(record);
+        const problem = group.validate(record);
         if (problem !== null) {
           throw corrupt(
             `the batch at byte ${offset} of ${file.path} has valid checksums, but ${problem}. Nothing was changed. ${repairAdvice}`,

@@ -9,7 +9,7 @@ import type { Disk } from "../../environment.ts";
 import type { ReplayedSegment } from "./replay.ts";
 
 /** @param directories whose names were read */
-export async function reaffirm(
+export async function resyncTail(
   disk: Disk,
   directories: readonly string[],
   newest: ReplayedSegment | undefined,

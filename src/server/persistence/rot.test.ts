@@ -8,25 +8,25 @@ import { test } from "node:test";
 import type { QuorateError } from "../../errors.ts";
 import type { Entry, Write } from "../consensus/engine.ts";
 import { SeededRandom } from "../consensus/random.ts";
-import { after, describeEntries, emptyImage, entriesBehind, type Image, lastOf } from "./testing/history.ts";
+import { applyWrite, describeEntries, emptyImage, entriesAfter, type LogImage, lastOf } from "./testing/history.ts";
 import { entry, Machine, membership, snapshotContent, takeSnapshot, writeOf } from "./testing/machine.ts";
 
 type Files = ReadonlyMap<string, Buffer>;
 
-interface Written {
+interface Fixture {
   readonly files: Files;
   /** Of each group, after each write. */
-  readonly images: readonly (readonly Image[])[];
+  readonly images: readonly (readonly LogImage[])[];
   readonly snapshots: readonly ({ index: number; epoch: number } | null)[];
 }
 
 /** A directory with a few segments and snapshots of two groups, closed cleanly after two lives. */
-async function write(seed: number): Promise<Written> {
+async function buildFixture(seed: number): Promise<Fixture> {
   const machine = new Machine(seed);
   const random = new SeededRandom(seed + 99);
-  const images: Image[][] = [[emptyImage], [emptyImage]];
+  const images: LogImage[][] = [[emptyImage], [emptyImage]];
   const snapshots: ({ index: number; epoch: number } | null)[] = [null, null];
-  for (let life = 0; life < 2; life++) {
+  for (let incarnation = 0; incarnation < 2; incarnation++) {
     const { storage } = await machine.open({ segmentBytes: 4096 });
     const numbers = [0, 0];
     for (let step = 0; step < 40; step++) {
@@ -43,21 +43,21 @@ async function write(seed: number): Promise<Written> {
       for (let at = 0; at < random.below(4); at++) {
         entries.push(entry(from + at, epoch, Buffer.alloc(random.below(400), `${epoch}.${from + at};`)));
       }
-      const state = random.chance(0.3) ? Buffer.from(`state ${life}.${step}`) : null;
+      const state = random.chance(0.3) ? Buffer.from(`state ${incarnation}.${step}`) : null;
       numbers[id] = (numbers[id] ?? 0) + 1;
-      const made: Write = writeOf(numbers[id] ?? 0, { truncateFrom, entries, state });
-      group.write(made);
-      history.push(after(image, made));
+      const write: Write = writeOf(numbers[id] ?? 0, { truncateFrom, entries, state });
+      group.write(write);
+      history.push(applyWrite(image, write));
       if (random.chance(0.5)) await machine.settle();
       if (step % 17 === 16) {
-        const { index, epoch: at } = lastOf(history.at(-1) ?? emptyImage);
+        const { index, epoch: lastEpoch } = lastOf(history.at(-1) ?? emptyImage);
         if (index > covered) {
           await takeSnapshot(
             group,
-            { index, epoch: at, membership },
+            { index, epoch: lastEpoch, membership },
             Buffer.alloc(random.below(150_000), `snap ${id}`),
           );
-          snapshots[id] = { index, epoch: at };
+          snapshots[id] = { index, epoch: lastEpoch };
         }
         if (random.chance(0.5)) await group.release(Math.min(index, snapshots[id]?.index ?? 0));
       }
@@ -81,7 +81,7 @@ function filesOf(machine: Machine): Map<string, string> {
 type Damage = (machine: Machine, random: SeededRandom) => string;
 
 /** A place in a file, more often near a change in its content than in the zeros that fill segments. */
-function somewhere(machine: Machine, random: SeededRandom): { path: string; at: number } {
+function randomLocation(machine: Machine, random: SeededRandom): { path: string; at: number } {
   const files = machine.disk.files.filter((path) => !path.endsWith("spare"));
   for (;;) {
     const path = files[random.below(files.length)] ?? "";
@@ -93,7 +93,7 @@ function somewhere(machine: Machine, random: SeededRandom): { path: string; at: 
 
 const damages: Record<string, Damage> = {
   "a bit": (machine, random) => {
-    const { path, at } = somewhere(machine, random);
+    const { path, at } = randomLocation(machine, random);
     const bit = random.below(8);
     machine.alter(path, (content) => {
       content[at] = (content[at] ?? 0) ^ (1 << bit);
@@ -101,21 +101,21 @@ const damages: Record<string, Damage> = {
     return `bit ${bit} of byte ${at} in ${path}`;
   },
   "a sector of zeros": (machine, random) => {
-    const { path, at } = somewhere(machine, random);
+    const { path, at } = randomLocation(machine, random);
     const sector = Math.floor(at / 512) * 512;
     machine.alter(path, (content) => content.subarray(sector, sector + 512).fill(0));
     return `zeros at ${sector} in ${path}`;
   },
   "a page of noise": (machine, random) => {
-    const { path, at } = somewhere(machine, random);
+    const { path, at } = randomLocation(machine, random);
     const page = Math.floor(at / 4096) * 4096;
     const noise = Buffer.from(Array.from({ length: 4096 }, () => random.below(256)));
     machine.alter(path, (content) => noise.copy(content, page));
     return `noise at ${page} in ${path}`;
   },
   "a sector that belongs elsewhere": (machine, random) => {
-    const from = somewhere(machine, random);
-    const to = somewhere(machine, random);
+    const from = randomLocation(machine, random);
+    const to = randomLocation(machine, random);
     const sector = Math.floor(from.at / 512) * 512;
     const bytes = machine.contentOf(from.path).subarray(sector, sector + 512);
     const target = Math.floor(to.at / 512) * 512;
@@ -123,30 +123,30 @@ const damages: Record<string, Damage> = {
     return `${from.path} ${sector} written over ${to.path} ${target}`;
   },
   "a file cut short": (machine, random) => {
-    const { path, at } = somewhere(machine, random);
+    const { path, at } = randomLocation(machine, random);
     const content = machine.contentOf(path);
     machine.disk.lose(path);
     machine.disk.place(path, content.subarray(0, at));
     return `${path} cut at ${at}`;
   },
   "a lost file": (machine, random) => {
-    const { path } = somewhere(machine, random);
+    const { path } = randomLocation(machine, random);
     machine.disk.lose(path);
     return `${path} lost`;
   },
 };
 
-async function tryDamage(written: Written, kind: string, damage: Damage, seed: number): Promise<"whole" | "untrusted"> {
-  const context = (): string => `${kind}, seed ${seed}: ${what}`;
-  const machine = machineWith(written.files, seed);
-  const what = damage(machine, new SeededRandom(seed));
+async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: number): Promise<"whole" | "untrusted"> {
+  const context = (): string => `${kind}, seed ${seed}: ${description}`;
+  const machine = machineWith(fixture.files, seed);
+  const description = damage(machine, new SeededRandom(seed));
 
   // Alone, a member must refuse, and leave everything as it is.
   const damaged = filesOf(machine);
-  const alone = await machine.open({ repairable: false }).catch((error: QuorateError) => error);
-  const refused = alone instanceof Error;
+  const withoutPeers = await machine.open({ repairable: false }).catch((error: QuorateError) => error);
+  const refused = withoutPeers instanceof Error;
   if (refused) {
-    assert.match(String(alone.code), /^DATA_(CORRUPT|DIR)$/, `${context()}: ${alone.stack}`);
+    assert.match(String(withoutPeers.code), /^DATA_(CORRUPT|DIR)$/, `${context()}: ${withoutPeers.stack}`);
     assert.deepEqual(filesOf(machine), damaged, `${context()}: a refusal changes nothing`);
   }
   const copy = machineWith(new Map([...damaged].map(([path, text]) => [path, Buffer.from(text, "base64")])), seed);
@@ -160,39 +160,41 @@ async function tryDamage(written: Written, kind: string, damage: Damage, seed: n
     return "untrusted";
   }
   let untrusted = false;
-  for (const [id, images] of written.images.entries()) {
+  for (const [id, images] of fixture.images.entries()) {
     const group = running.storage.group(id);
     const { recovered } = group;
     untrusted ||= recovered.untrusted;
-    const snapshot = written.snapshots[id] ?? null;
+    const snapshot = fixture.snapshots[id] ?? null;
     if (recovered.snapshot !== null) {
       assert.deepEqual(recovered.snapshot, { ...snapshot, membership }, context());
       const content = await snapshotContent(group);
       assert.ok(content?.equals(Buffer.alloc(content.length, `snap ${id}`)), `${context()}: snapshot content`);
     }
     const seen = describeEntries(recovered.entries);
-    const image = images.findIndex((one) => describeEntries(entriesBehind(one, recovered.snapshot)) === seen);
+    const image = images.findIndex(
+      (candidate) => describeEntries(entriesAfter(candidate, recovered.snapshot)) === seen,
+    );
     if (recovered.untrusted) {
       assert.ok(recovered.findings.length > 0, context());
       assert.ok(image >= 0 || recovered.entries.length === 0, `${context()}: never anything that was not there`);
       const state = recovered.state === null ? null : Buffer.from(recovered.state).toString();
       assert.ok(
-        images.slice(Math.max(0, image)).some((one) => one.state === state),
+        images.slice(Math.max(0, image)).some((candidate) => candidate.state === state),
         `${context()}: state ${state}`,
       );
     } else {
       // Complete, also where a damaged snapshot made it go back to a log that was not released yet.
-      assert.equal(seen, describeEntries(entriesBehind(images.at(-1) ?? emptyImage, recovered.snapshot)), context());
+      assert.equal(seen, describeEntries(entriesAfter(images.at(-1) ?? emptyImage, recovered.snapshot)), context());
       assert.equal(Buffer.from(recovered.state ?? "").toString(), images.at(-1)?.state ?? "", context());
     }
   }
   assert.equal(refused, untrusted, `${context()}: alone it is refused if and only if with peers it is untrusted`);
-  await staysUntrusted(copy, running, context());
+  await assertStaysUntrusted(copy, running, context());
   return untrusted ? "untrusted" : "whole";
 }
 
 /** A loss is remembered over further lives, until the engine says that it is made good. */
-async function staysUntrusted(
+async function assertStaysUntrusted(
   machine: Machine,
   running: Awaited<ReturnType<Machine["open"]>>,
   context: string,
@@ -203,7 +205,7 @@ async function staysUntrusted(
     const { entries, snapshot } = running.storage.group(id).recovered;
     return entries.at(-1) ?? snapshot ?? { index: 0, epoch: 0 };
   });
-  const goOn = async (storage: typeof running.storage, trust: boolean): Promise<void> => {
+  const writeAndCrash = async (storage: typeof running.storage, trust: boolean): Promise<void> => {
     for (const id of groups) {
       const last = lasts[id] ?? { index: 0, epoch: 0 };
       const next = entry(last.index + 1, last.epoch + 1, "next");
@@ -214,7 +216,7 @@ async function staysUntrusted(
     await machine.settle();
     machine.crash();
   };
-  await goOn(running.storage, false);
+  await writeAndCrash(running.storage, false);
   const second = (await machine.open()).storage;
   const found = groups.map((id) => second.group(id).recovered);
   assert.deepEqual(
@@ -227,7 +229,7 @@ async function staysUntrusted(
     lasts.map(({ index }) => index),
     context,
   );
-  await goOn(second, true);
+  await writeAndCrash(second, true);
   const third = (await machine.open()).storage;
   for (const id of groups) assert.equal(third.group(id).recovered.untrusted, false, `${context}: made good`);
   await third.close();
@@ -237,8 +239,8 @@ for (const [kind, damage] of Object.entries(damages)) {
   test(`${kind}: what is handed out as good is good and complete, or the loss is told`, async () => {
     const outcomes = { whole: 0, untrusted: 0 };
     for (let seed = 1; seed <= 6; seed++) {
-      const written = await write(seed);
-      for (let trial = 0; trial < 15; trial++) outcomes[await tryDamage(written, kind, damage, seed * 1000 + trial)]++;
+      const fixture = await buildFixture(seed);
+      for (let trial = 0; trial < 15; trial++) outcomes[await tryDamage(fixture, kind, damage, seed * 1000 + trial)]++;
     }
     assert.ok(outcomes.untrusted > 10, `the damage was felt: ${JSON.stringify(outcomes)}`);
   });

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { BatchEncoder, decodeCommit, nextChain } from "./batch.ts";
-import { decodeRecord, type FoundRecord, type LogRecord, RecordType } from "./record.ts";
+import { type DecodedRecord, decodeRecord, type LogRecord, RecordType } from "./record.ts";
 import { inspectRest, scanBatches } from "./scan.ts";
 import {
   decodeSegmentHeader,
@@ -28,7 +28,7 @@ const seed = segmentSeed(header);
 const start = { segmentSeed: seed, offset: segmentHeaderBytes, batch: header.firstBatch, chain: header.previousChain };
 
 /** A segment with these batches and zeros behind them; also where each batch ends. */
-function segmentOf(batches: readonly (readonly LogRecord[])[], room = 1000): { bytes: Buffer; ends: number[] } {
+function segmentOf(batches: readonly (readonly LogRecord[])[], paddingBytes = 1000): { bytes: Buffer; ends: number[] } {
   const encoder = new BatchEncoder();
   const pieces: Buffer[] = [encodeSegmentHeader(header)];
   const ends: number[] = [];
@@ -44,23 +44,28 @@ function segmentOf(batches: readonly (readonly LogRecord[])[], room = 1000): { b
     ends.push(offset);
     chain = encoded.chain;
   }
-  return { bytes: Buffer.concat([...pieces, Buffer.alloc(room)]), ends };
+  return { bytes: Buffer.concat([...pieces, Buffer.alloc(paddingBytes)]), ends };
 }
 
 function scan(bytes: Buffer): { batches: string[][]; end: number; batch: number } {
   const batches: string[][] = [];
-  const { end, batch } = scanBatches(bytes, bytes.length, start, (records) => void batches.push(records.map(plain)));
+  const { end, batch } = scanBatches(
+    bytes,
+    bytes.length,
+    start,
+    (records) => void batches.push(records.map(formatRecord)),
+  );
   return { batches, end, batch };
 }
 
 /** A record in few words, so that a failing test can be read. */
-function plain({ type, kind, group, index, epoch, data }: LogRecord | FoundRecord): string {
+function formatRecord({ type, kind, group, index, epoch, data }: LogRecord | DecodedRecord): string {
   const content = data.length > 100 ? `${data.length} bytes, crc ${crc32(data)}` : Buffer.from(data).toString("hex");
   return `${type} ${kind} ${group} ${index} ${epoch} ${content}`;
 }
 
-function plainly(batches: readonly (readonly LogRecord[])[]): string[][] {
-  return batches.map((records) => records.map(plain));
+function formatBatches(batches: readonly (readonly LogRecord[])[]): string[][] {
+  return batches.map((records) => records.map(formatRecord));
 }
 
 const anyNumber = fc.oneof(fc.nat(), fc.constantFrom(0, 2 ** 32, 2 ** 53 - 1));
@@ -82,7 +87,7 @@ test("what was encoded is found again, batch by batch, and nothing behind it", (
     fc.property(anyBatches, (batches) => {
       const { bytes, ends } = segmentOf(batches);
       const found = scan(bytes);
-      assert.deepEqual(found.batches, plainly(batches));
+      assert.deepEqual(found.batches, formatBatches(batches));
       assert.equal(found.end, ends.at(-1) ?? segmentHeaderBytes);
       assert.equal(found.batch, header.firstBatch + batches.length - 1);
       assert.deepEqual(inspectRest(bytes, found.end, bytes.length, seed, found.batch + 1), {
@@ -100,16 +105,16 @@ test("a changed byte hides its batch and all behind it; a later batch is seen as
       fc.array(fc.array(anyRecord, { minLength: 1, maxLength: 3 }), { minLength: 2, maxLength: 5 }),
       fc.nat(),
       fc.integer({ min: 1, max: 255 }),
-      (batches, place, change) => {
+      (batches, position, change) => {
         const { bytes, ends } = segmentOf(batches);
-        const at = segmentHeaderBytes + (place % ((ends.at(-1) ?? 0) - segmentHeaderBytes));
+        const at = segmentHeaderBytes + (position % ((ends.at(-1) ?? 0) - segmentHeaderBytes));
         bytes[at] = (bytes[at] ?? 0) ^ change;
         const hit = ends.findIndex((end) => at < end);
         const found = scan(bytes);
         // Zeros that fill up a record carry nothing and are not checked.
-        if (found.batches.length === batches.length) assert.deepEqual(found.batches, plainly(batches));
+        if (found.batches.length === batches.length) assert.deepEqual(found.batches, formatBatches(batches));
         else {
-          assert.deepEqual(found.batches, plainly(batches.slice(0, hit)));
+          assert.deepEqual(found.batches, formatBatches(batches.slice(0, hit)));
           const rest = inspectRest(bytes, found.end, bytes.length, seed, found.batch + 1);
           assert.deepEqual(rest, { zeros: false, later: hit < batches.length - 1 });
         }
@@ -129,7 +134,7 @@ test("records that are each good do not make a batch that was not written", () =
   const second = segmentHeaderBytes + 56;
   other.bytes.copy(one.bytes, second, second, second + 56);
   const found = decodeRecord(one.bytes, second, one.bytes.length, seed);
-  assert.ok(found.is === "record" && found.record.index === 3, "the record by itself is good");
+  assert.ok(found.type === "record" && found.record.index === 3, "the record by itself is good");
   assert.deepEqual(scan(one.bytes).batches, []);
 });
 

@@ -1,7 +1,7 @@
 /** Reading a segment that may be damaged: the batches from its front, and signs of later ones behind a bad place. */
 import { decodeCommit, nextChain } from "./batch.ts";
 import { mix } from "./checksum.ts";
-import { decodeRecord, type FoundRecord, RecordType, recordHeaderBytes } from "./record.ts";
+import { type DecodedRecord, decodeRecord, RecordType, recordHeaderBytes } from "./record.ts";
 
 export interface ScanStart {
   readonly segmentSeed: number;
@@ -28,7 +28,7 @@ export function scanBatches(
   bytes: Buffer,
   limit: number,
   start: ScanStart,
-  visit: (records: readonly FoundRecord[], batch: number, chain: number, offset: number) => void,
+  visit: (records: readonly DecodedRecord[], batch: number, chain: number, offset: number) => void,
 ): ScanEnd {
   let { offset: end, batch: expected, chain } = start;
   for (;;) {
@@ -41,8 +41,8 @@ export function scanBatches(
   }
 }
 
-interface GoodBatch {
-  readonly records: readonly FoundRecord[];
+interface ValidBatch {
+  readonly records: readonly DecodedRecord[];
   readonly end: number;
   readonly chain: number;
 }
@@ -54,24 +54,24 @@ function readBatch(
   seed: number,
   number: number,
   chain: number,
-): GoodBatch | null {
-  const records: FoundRecord[] = [];
+): ValidBatch | null {
+  const records: DecodedRecord[] = [];
   let digest = 0;
   let at = start;
   for (;;) {
     const found = decodeRecord(bytes, at, limit, seed);
-    if (found.is !== "record" || found.record.batch !== number % 0x10000) return null;
+    if (found.type !== "record" || found.record.batch !== number % 0x10000) return null;
     const { record } = found;
     if (record.type === RecordType.commit) {
       const commit = decodeCommit(record.data);
-      const whole =
+      const isValid =
         commit !== null &&
         record.index === number &&
         commit.digest === digest &&
         commit.previousChain === chain &&
         commit.records === records.length &&
         commit.bytes === at - start;
-      return whole ? { records, end: record.end, chain: nextChain(chain, digest, number) } : null;
+      return isValid ? { records, end: record.end, chain: nextChain(chain, digest, number) } : null;
     }
     digest = mix(mix(digest, record.headerChecksum), record.dataChecksum);
     records.push(record);
@@ -80,7 +80,7 @@ function readBatch(
 }
 
 /** What stands behind the last good batch of a segment. */
-export interface Rest {
+export interface SegmentRemainder {
   /** Nothing was ever written there: only zeros. */
   readonly zeros: boolean;
   /** There is a valid record of a later batch than the one that should stand first: that one was durable once. */
@@ -91,7 +91,13 @@ export interface Rest {
 export const NEAR_BATCHES = 16;
 
 /** Looks through the rest of a segment, in which batch `number` is missing or bad. */
-export function inspectRest(bytes: Buffer, from: number, limit: number, seed: number, number: number): Rest {
+export function inspectRest(
+  bytes: Buffer,
+  from: number,
+  limit: number,
+  seed: number,
+  number: number,
+): SegmentRemainder {
   const firstByte = firstNonZero(bytes, from, limit);
   if (firstByte === limit) return { zeros: true, later: false };
   let later = false;
@@ -112,14 +118,14 @@ export function forEachRecordIn(
   from: number,
   limit: number,
   seed: number,
-  visit: (record: Omit<FoundRecord, "data">, data: Uint8Array | null) => boolean,
+  visit: (record: Omit<DecodedRecord, "data">, data: Uint8Array | null) => boolean,
 ): void {
   for (let at = Math.ceil(from / 8) * 8; at + recordHeaderBytes <= limit; at += 8) {
     // The byte that tells the type is zero in most of what is no record.
     if (bytes[at + 12] === 0) continue;
     const found = decodeRecord(bytes, at, limit, seed);
-    if (found.is === "nothing") continue;
-    if (!visit(found.record, found.is === "record" ? found.record.data : null)) return;
+    if (found.type === "nothing") continue;
+    if (!visit(found.record, found.type === "record" ? found.record.data : null)) return;
   }
 }
 

@@ -10,7 +10,7 @@ import type { Position } from "../consensus/engine.ts";
 import { append } from "./append.ts";
 import { BatchEncoder, commitRecordBytes } from "./batch.ts";
 import { storageFailed } from "./errors.ts";
-import { type SpareEvents, SpareSegment, zeroPieces } from "./preallocator.ts";
+import { Preallocator, type PreallocatorEvents, zeroPieces } from "./preallocator.ts";
 import { CheckpointFlag, type LogRecord, RecordType, ResetKind } from "./record.ts";
 import { RecycledSegments, type ReusePolicy } from "./recycled-segments.ts";
 import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } from "./segment.ts";
@@ -19,9 +19,9 @@ import type { StorageIdentity } from "./storage.ts";
 import type { TailHint } from "./tail.ts";
 
 /** A segment made in a hurry (the first one, or while the disk was full) has this size: no long wait for zeros. */
-const hastyBytes = 4 * 1024 * 1024;
+const onDemandSegmentBytes = 4 * 1024 * 1024;
 /** Each segment may be this much larger than the one before it, up to `segmentBytes`: a quiet member stays small. */
-const growth = 4;
+const growthFactor = 4;
 /** With batches this large, zeroing ahead costs more than growing the file, so the spare is made slowly. */
 const largeBatchBytes = 64 * 1024;
 
@@ -46,7 +46,7 @@ export interface LogItem {
   readonly checkpoint: Checkpoint;
 }
 
-interface Sealed {
+interface SealedSegment {
   readonly sequence: number;
   readonly path: string;
   readonly bytes: number;
@@ -54,7 +54,7 @@ interface Sealed {
   readonly highest: ReadonlyMap<GroupId, number>;
 }
 
-interface Active {
+interface ActiveSegment {
   readonly sequence: number;
   readonly path: string;
   readonly file: DiskFile;
@@ -71,7 +71,7 @@ interface Active {
 /** What an earlier life left. */
 export interface ChainStart {
   /** Oldest first; `end`: behind its last good batch. */
-  readonly segments: readonly (Sealed & { readonly end: number })[];
+  readonly segments: readonly (SealedSegment & { readonly end: number })[];
   /** Segments outside the log, to delete. */
   readonly orphans: readonly string[];
   /** Segments outside the log, to set aside. */
@@ -101,31 +101,31 @@ export interface ChainContext {
 
 export class SegmentChain {
   readonly #context: ChainContext;
-  readonly #spare: SpareSegment;
+  readonly #preallocator: Preallocator;
   readonly #recycled: RecycledSegments;
   #isFull = false;
   #isClosed = false;
   readonly #encoder: BatchEncoder = new BatchEncoder();
-  readonly #sealed: Sealed[];
+  readonly #sealed: SealedSegment[];
   readonly #checkpoints: Map<GroupId, Checkpoint>;
   readonly #released = new Map<GroupId, number>();
   #resets: readonly GroupId[];
   readonly #leftovers: Pick<ChainStart, "orphans" | "unusable" | "endsCleanly">;
   /** What the first new segment goes on from, until it is made. */
-  #goesOnFrom: { sequence: number; offset: number; path: string } | null;
-  #active: Active | null = null;
+  #recoveredEnd: { sequence: number; offset: number; path: string } | null;
+  #active: ActiveSegment | null = null;
   #sequence: number;
   #batch: number;
   #chain: number;
   #averageBatchBytes = 0;
   /** Settles when the last segment of the last life is cut to its end: it cannot be removed meanwhile. */
-  #tidying: Promise<void> = Promise.resolve();
+  #cleanup: Promise<void> = Promise.resolve();
 
-  constructor(context: ChainContext, start: ChainStart, events: SpareEvents) {
+  constructor(context: ChainContext, start: ChainStart, events: PreallocatorEvents) {
     this.#context = context;
     this.#sealed = start.segments.map(({ sequence, path, bytes, highest }) => ({ sequence, path, bytes, highest }));
     const last = start.segments.at(-1);
-    this.#goesOnFrom = last === undefined ? null : { sequence: last.sequence, offset: last.end, path: last.path };
+    this.#recoveredEnd = last === undefined ? null : { sequence: last.sequence, offset: last.end, path: last.path };
     this.#leftovers = { orphans: start.orphans, unusable: start.unusable, endsCleanly: start.endsCleanly };
     this.#resets = start.resets;
     this.#sequence = start.sequence;
@@ -143,14 +143,17 @@ export class SegmentChain {
       events.full(isFull);
     };
     this.#recycled = new RecycledSegments(context, failed);
-    this.#spare = new SpareSegment(context.disk, context.clock, context.directory, usage, { full, failed });
-    this.#prepareSpare(hastyBytes);
+    this.#preallocator = new Preallocator(context.disk, context.clock, context.directory, usage, { full, failed });
+    this.#prepareSpare(onDemandSegmentBytes);
   }
 
   /** Bytes of all segments on disk. */
   get bytes(): number {
     const active = this.#active === null ? 0 : Math.max(this.#active.capacity, this.#active.offset);
-    return this.#sealed.reduce((sum, { bytes }) => sum + bytes, active + this.#spare.bytes + this.#recycled.bytes);
+    return this.#sealed.reduce(
+      (sum, { bytes }) => sum + bytes,
+      active + this.#preallocator.bytes + this.#recycled.bytes,
+    );
   }
 
   /** How far the log is durable. */
@@ -161,14 +164,14 @@ export class SegmentChain {
   /** Makes the items durable as one batch. Returns the milliseconds that the disk took for it. @throws DiskError */
   async write(items: readonly LogItem[], itemBytes: number): Promise<number> {
     // Without an await where there is room: the disk begins within the caller's call.
-    const active = this.#withRoomFor(itemBytes + commitRecordBytes) ?? (await this.#roll());
+    const active = this.#activeWithSpaceFor(itemBytes + commitRecordBytes) ?? (await this.#roll());
     this.#encoder.begin(active.seed, active.offset, this.#batch + 1);
     for (const item of items) for (const record of item.records) this.#encoder.add(record);
     const encoded = this.#encoder.finish(this.#chain);
     const { clock } = this.#context;
-    const begunAt = clock.now();
+    const startedAt = clock.now();
     await append(active.file, encoded.pieces, active.offset);
-    const tookMs = clock.now() - begunAt;
+    const tookMs = clock.now() - startedAt;
     active.offset += encoded.bytes;
     this.#averageBatchBytes += (encoded.bytes - this.#averageBatchBytes) / 16;
     this.#batch++;
@@ -187,7 +190,7 @@ export class SegmentChain {
     let removed = false;
     for (;;) {
       // If it fails, the write that it belongs to says so.
-      await this.#tidying.catch(() => undefined);
+      await this.#cleanup.catch(() => undefined);
       // Another process may own the directory by now.
       if (this.#isClosed) return;
       const [oldest] = this.#sealed;
@@ -217,32 +220,32 @@ export class SegmentChain {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#spare.close();
+    await this.#preallocator.close();
     await this.#recycled.clear();
     await this.#active?.file.close();
     this.#active = null;
   }
 
   /** The active segment while it has room; null: a new one is due. */
-  #withRoomFor(bytes: number): Active | null {
+  #activeWithSpaceFor(bytes: number): ActiveSegment | null {
     const active = this.#active;
     if (active === null) return null;
     const end = active.offset + bytes;
     if (end <= active.capacity) return active;
     // Without a spare it is better to grow the file than to wait.
-    const hasNext = this.#spare.isReady || this.#recycled.bytes > 0;
+    const hasNext = this.#preallocator.isReady || this.#recycled.bytes > 0;
     return !hasNext && end <= 2 * this.#context.segmentBytes ? active : null;
   }
 
   /** Makes the next segment: header and first batch are durable before the file gets its name. */
-  async #roll(): Promise<Active> {
+  async #roll(): Promise<ActiveSegment> {
     const { disk, directory, segmentBytes, random, identity } = this.#context;
     const recycled = await this.#recycled.take();
-    const spare = recycled ?? this.#spare.take();
-    const unnamed = spare?.path ?? `${directory}/hasty.new`;
-    const capacity = spare?.bytes ?? Math.min(segmentBytes, hastyBytes);
-    const file = spare?.file ?? (await disk.open(unnamed, "write"));
-    const before = this.#active ?? this.#goesOnFrom;
+    const spare = recycled ?? this.#preallocator.take();
+    const temporaryPath = spare?.path ?? `${directory}/hasty.new`;
+    const capacity = spare?.bytes ?? Math.min(segmentBytes, onDemandSegmentBytes);
+    const file = spare?.file ?? (await disk.open(temporaryPath, "write"));
+    const before = this.#active ?? this.#recoveredEnd;
     const header = {
       sequence: this.#sequence + 1,
       clusterId: identity.clusterId,
@@ -255,19 +258,19 @@ export class SegmentChain {
     };
     const seed = segmentSeed(header);
     this.#encoder.begin(seed, segmentHeaderBytes, header.firstBatch);
-    for (const record of this.#head()) this.#encoder.add(record);
+    for (const record of this.#checkpointRecords()) this.#encoder.add(record);
     const first = this.#encoder.finish(this.#chain);
     const path = `${directory}/${segmentName(header.sequence)}`;
     try {
       // One write: under load, each step would wait for a long event-loop iteration, and the disk would seem stalled.
       if (spare === null) await file.writeAndSync(zeroPieces(capacity), 0);
       await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);
-      await disk.rename(unnamed, path);
+      await disk.rename(temporaryPath, path);
     } catch (error) {
-      if (spare !== null && recycled === null) this.#spare.giveBack(spare);
+      if (spare !== null && recycled === null) this.#preallocator.giveBack(spare);
       else {
         await file.close();
-        await disk.remove(unnamed);
+        await disk.remove(temporaryPath);
       }
       throw error;
     }
@@ -296,8 +299,8 @@ export class SegmentChain {
     this.#chain = first.chain;
     this.#resets = [];
     if (replaced === null) {
-      this.#tidying = this.#tidy();
-      await this.#tidying;
+      this.#cleanup = this.#cleanUpAfterRecovery();
+      await this.#cleanup;
     } else {
       this.#sealed.push({ ...replaced, bytes: Math.max(replaced.capacity, replaced.offset) });
       this.#recycled.filled(this.#averageBatchBytes);
@@ -308,30 +311,30 @@ export class SegmentChain {
   }
 
   #prepareSpare(lastBytes: number): void {
-    this.#spare.prepare(Math.min(this.#context.segmentBytes, growth * lastBytes));
+    this.#preallocator.prepare(Math.min(this.#context.segmentBytes, growthFactor * lastBytes));
   }
 
   /** Everything older segments say that is still true, apart from entries. */
-  #head(): LogRecord[] {
+  #checkpointRecords(): LogRecord[] {
     const records: LogRecord[] = [];
-    const none = new Uint8Array(0);
+    const empty = new Uint8Array(0);
     for (const [group, { last, state, untrusted }] of this.#checkpoints) {
       const { index, epoch } = last;
       if (this.#resets.includes(group)) {
-        records.push({ type: RecordType.snapshot, kind: ResetKind.drop, group, index, epoch, data: none });
+        records.push({ type: RecordType.snapshot, kind: ResetKind.drop, group, index, epoch, data: empty });
       }
       const kind = (state === null ? 0 : CheckpointFlag.hasState) | (untrusted ? CheckpointFlag.untrusted : 0);
-      records.push({ type: RecordType.checkpoint, kind, group, index, epoch, data: state ?? none });
+      records.push({ type: RecordType.checkpoint, kind, group, index, epoch, data: state ?? empty });
     }
     return records;
   }
 
   /** Runs after the first new segment is durable. Until then, the unusable segments are the only evidence of a loss. */
-  async #tidy(): Promise<void> {
+  async #cleanUpAfterRecovery(): Promise<void> {
     const { disk, directory } = this.#context;
     const { orphans, unusable, endsCleanly } = this.#leftovers;
-    const last = this.#goesOnFrom;
-    this.#goesOnFrom = null;
+    const last = this.#recoveredEnd;
+    this.#recoveredEnd = null;
     for (const path of unusable) await setAside(this.#context, path);
     for (const path of orphans) await disk.remove(path);
     if (orphans.length > 0) await disk.syncDirectory(directory);

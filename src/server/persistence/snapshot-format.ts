@@ -79,7 +79,7 @@ export function decodeSnapshotHeader(bytes: Buffer): SnapshotHeader | null {
   if (checksum(bytes.subarray(12), 0) !== bytes.readUInt32LE(8)) return null;
   const index = readNumber(bytes, 40);
   const epoch = readNumber(bytes, 48);
-  const membership = membershipIn(bytes.subarray(fixedHeaderBytes, fixedHeaderBytes + bytes.readUInt32LE(56)));
+  const membership = tryDecodeMembership(bytes.subarray(fixedHeaderBytes, fixedHeaderBytes + bytes.readUInt32LE(56)));
   if (index === null || epoch === null || membership === null || bytes.readUInt32LE(60) !== blockBytes) return null;
   return {
     clusterId: bytes.readBigUInt64LE(16),
@@ -90,7 +90,7 @@ export function decodeSnapshotHeader(bytes: Buffer): SnapshotHeader | null {
   };
 }
 
-function membershipIn(bytes: Uint8Array): Membership | null {
+function tryDecodeMembership(bytes: Uint8Array): Membership | null {
   try {
     return decodeMembership(bytes);
   } catch (error) {

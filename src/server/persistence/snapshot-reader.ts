@@ -30,7 +30,7 @@ export class SnapshotFile implements SnapshotReader {
   readonly #file: DiskFile;
   readonly #headerBytes: number;
   readonly #footer: SnapshotFooter;
-  readonly #closed: () => void;
+  readonly #onClose: () => void;
   #open = true;
 
   private constructor(
@@ -38,17 +38,17 @@ export class SnapshotFile implements SnapshotReader {
     header: SnapshotHeader,
     headerBytes: number,
     footer: SnapshotFooter,
-    closed: () => void,
+    onClose: () => void,
   ) {
     this.#file = file;
     this.header = header;
     this.#headerBytes = headerBytes;
     this.#footer = footer;
-    this.#closed = closed;
+    this.#onClose = onClose;
   }
 
   /** @throws QuorateError with code `DATA_CORRUPT` if header or footer are damaged. */
-  static async open(disk: Disk, path: string, closed: () => void): Promise<SnapshotFile> {
+  static async open(disk: Disk, path: string, onClose: () => void): Promise<SnapshotFile> {
     const file = await disk.open(path, "read");
     try {
       const fixed = await readExactly(file, 0, fixedHeaderBytes);
@@ -60,7 +60,7 @@ export class SnapshotFile implements SnapshotReader {
       const footer = decodeSnapshotFooter(end, header.nonce);
       const expected = footer && headerBytes + footer.size + footer.blocks * blockHeaderBytes + footerBytes;
       if (footer === null || expected !== fileBytes) throw corrupt(`the end of snapshot ${path} is damaged`);
-      return new SnapshotFile(file, header, headerBytes, footer, closed);
+      return new SnapshotFile(file, header, headerBytes, footer, onClose);
     } catch (error) {
       await file.close();
       throw error;
@@ -87,7 +87,7 @@ export class SnapshotFile implements SnapshotReader {
     if (offset >= end) return new Uint8Array(0);
     const first = Math.floor(offset / blockBytes);
     const last = Math.floor((end - 1) / blockBytes);
-    const blocks = await this.#blocks(first, last + 1);
+    const blocks = await this.#readBlocks(first, last + 1);
     // They close up where they are, over the headers between them: each buffer more brings the next collection of garbage
     // nearer, which looks at all keys.
     const { buffer, byteOffset } = blocks[0] as Buffer;
@@ -107,7 +107,7 @@ export class SnapshotFile implements SnapshotReader {
     let digest = 0;
     for (let first = 0; first < this.#footer.blocks; first += blocksPerRead) {
       const next = Math.min(this.#footer.blocks, first + blocksPerRead);
-      const blocks = await this.#blocks(first, next);
+      const blocks = await this.#readBlocks(first, next);
       blocks.forEach((block, number) => {
         digest = mix(digest, blockChecksum(block, this.header.nonce, first + number));
       });
@@ -120,14 +120,14 @@ export class SnapshotFile implements SnapshotReader {
     if (!this.#open) return;
     this.#open = false;
     await this.#file.close();
-    this.#closed();
+    this.#onClose();
   }
 
   /** Contents of the blocks from `first` to before `next`, each checked. */
-  async #blocks(first: number, next: number): Promise<Buffer[]> {
+  async #readBlocks(first: number, next: number): Promise<Buffer[]> {
     const from = blockOffset(this.#headerBytes, first);
-    const all = this.#headerBytes + this.#footer.size + this.#footer.blocks * blockHeaderBytes;
-    const bytes = await readExactly(this.#file, from, Math.min(all, blockOffset(this.#headerBytes, next)) - from);
+    const blocksEnd = this.#headerBytes + this.#footer.size + this.#footer.blocks * blockHeaderBytes;
+    const bytes = await readExactly(this.#file, from, Math.min(blocksEnd, blockOffset(this.#headerBytes, next)) - from);
     const blocks: Buffer[] = [];
     for (let number = first; number < next; number++) {
       const at = (number - first) * (blockHeaderBytes + blockBytes);

@@ -113,10 +113,10 @@ export class SnapshotFileWriter implements SnapshotWriter {
       this.#state = "open";
     } catch (error) {
       this.#state = "ended";
-      const told = this.#owner.failed(error);
+      const reported = this.#owner.failed(error);
       await this.#file.close().catch(() => undefined);
       await this.#owner.discard();
-      throw told;
+      throw reported;
     }
   }
 

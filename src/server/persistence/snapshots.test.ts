@@ -101,17 +101,17 @@ test("where the log was released a damaged snapshot is a loss", async () => {
 test("a snapshot that is given up, or that a crash cut short, leaves nothing behind", async () => {
   const machine = new Machine(3);
   const group = await groupOf(machine);
-  const given = await group.beginSnapshot(meta);
-  await given.write(pattern);
-  await given.abort();
-  await given.abort();
-  await assert.rejects(given.write(pattern), { name: "InvariantViolation" });
+  const aborted = await group.beginSnapshot(meta);
+  await aborted.write(pattern);
+  await aborted.abort();
+  await aborted.abort();
+  await assert.rejects(aborted.write(pattern), { name: "InvariantViolation" });
   assert.deepEqual(
     machine.disk.files.filter((name) => name.includes("snapshots/")),
     [],
   );
-  const cut = await group.beginSnapshot(meta);
-  await cut.write(pattern);
+  const interrupted = await group.beginSnapshot(meta);
+  await interrupted.write(pattern);
   machine.crash();
   const { storage } = await machine.open();
   assert.equal(storage.group(0).recovered.snapshot, null);

@@ -11,7 +11,7 @@ import { SnapshotFile } from "./snapshot-reader.ts";
 import { SnapshotFileWriter } from "./snapshot-writer.ts";
 import type { SnapshotReader, SnapshotWriter, StorageIdentity } from "./storage.ts";
 
-interface Published {
+interface PublishedSnapshot {
   readonly path: string;
   readonly meta: SnapshotMeta;
   readonly fileBytes: number;
@@ -50,9 +50,9 @@ export function parseSnapshotName(name: string): { group: GroupId; index: number
 
 export class Snapshots {
   readonly #context: SnapshotsContext;
-  readonly #published = new Map<GroupId, Published>();
+  readonly #published = new Map<GroupId, PublishedSnapshot>();
   /** Files that are outdated and still read, or being written: path and bytes. */
-  readonly #others = new Map<string, number>();
+  readonly #otherFiles = new Map<string, number>();
   /** One publication at a time. */
   #publishing: Promise<void> = Promise.resolve();
 
@@ -63,7 +63,7 @@ export class Snapshots {
   get bytes(): number {
     let sum = 0;
     for (const { fileBytes } of this.#published.values()) sum += fileBytes;
-    for (const fileBytes of this.#others.values()) sum += fileBytes;
+    for (const fileBytes of this.#otherFiles.values()) sum += fileBytes;
     return sum;
   }
 
@@ -82,13 +82,13 @@ export class Snapshots {
       const parts = parseSnapshotName(name);
       if (parts !== null) named.push({ name, ...parts });
       // Only what `begin` names is an unfinished snapshot. Other files belong to the user.
-      else if (/^\d+-\d+-\d+\.[0-9a-f]{8}\.new$/.test(name)) this.#others.set(`${directory}/${name}`, 0);
+      else if (/^\d+-\d+-\d+\.[0-9a-f]{8}\.new$/.test(name)) this.#otherFiles.set(`${directory}/${name}`, 0);
     }
     named.sort((one, other) => other.index - one.index);
     for (const { name, group } of named) {
       const path = `${directory}/${name}`;
       if (newest.has(group)) {
-        this.#others.set(path, 0);
+        this.#otherFiles.set(path, 0);
         continue;
       }
       try {
@@ -107,8 +107,8 @@ export class Snapshots {
   }
 
   /** Removes the unfinished and outdated files that `load` found. */
-  async tidy(): Promise<void> {
-    for (const path of this.#others.keys()) await this.#remove(path);
+  async removeObsolete(): Promise<void> {
+    for (const path of this.#otherFiles.keys()) await this.#remove(path);
   }
 
   async begin(group: GroupId, meta: SnapshotMeta): Promise<SnapshotWriter> {
@@ -117,15 +117,15 @@ export class Snapshots {
     const name = `${group}-${String(meta.index).padStart(16, "0")}-${meta.epoch}`;
     const path = `${directory}/${name}.${nonce.toString(16).padStart(8, "0")}.new`;
     const header = { clusterId: identity.clusterId, memberId: identity.memberId, group, nonce, meta };
-    const tell = (error: unknown): Error => this.#told(error, path);
+    const toError = (error: unknown): Error => this.#handleWriteError(error, path);
     const file = await disk.open(path, "create").catch((error: unknown) => {
-      throw tell(error);
+      throw toError(error);
     });
-    this.#others.set(path, 0);
+    this.#otherFiles.set(path, 0);
     const writer: SnapshotFileWriter = new SnapshotFileWriter(file, header, {
       publish: () => this.#queue(() => this.#publish(group, meta, path, `${directory}/${name}.snap`, writer.fileBytes)),
       discard: () => this.#remove(path),
-      failed: tell,
+      failed: toError,
     });
     await writer.begin();
     return writer;
@@ -135,19 +135,19 @@ export class Snapshots {
     const published = this.#published.get(group);
     if (published === undefined) return null;
     published.readers++;
-    const closed = (): void => {
+    const onClose = (): void => {
       published.readers--;
       if (published.readers === 0 && published.outdated) void this.#remove(published.path);
     };
     try {
-      return await SnapshotFile.open(this.#context.disk, published.path, closed);
+      return await SnapshotFile.open(this.#context.disk, published.path, onClose);
     } catch (error) {
-      closed();
+      onClose();
       throw error;
     }
   }
 
-  async #check(path: string, group: GroupId): Promise<Published> {
+  async #check(path: string, group: GroupId): Promise<PublishedSnapshot> {
     const { disk, identity } = this.#context;
     const file = await SnapshotFile.open(disk, path, () => undefined);
     try {
@@ -185,20 +185,20 @@ export class Snapshots {
       }
       await disk.rename(from, to);
       await disk.syncDirectory(directory);
-      this.#others.delete(from);
+      this.#otherFiles.delete(from);
       this.#published.set(group, { path: to, meta, fileBytes, readers: 0, outdated: false });
       if (before === undefined) return;
       before.outdated = true;
       if (before.readers === 0) await this.#remove(before.path);
-      else this.#others.set(before.path, before.fileBytes);
+      else this.#otherFiles.set(before.path, before.fileBytes);
     } catch (error) {
       if (isFull(error)) await this.#remove(from);
-      throw this.#told(error, from);
+      throw this.#handleWriteError(error, from);
     }
   }
 
   async #remove(path: string): Promise<void> {
-    this.#others.delete(path);
+    this.#otherFiles.delete(path);
     try {
       await this.#context.disk.remove(path);
     } catch (error) {
@@ -206,14 +206,14 @@ export class Snapshots {
     }
   }
 
-  #told(error: unknown, path: string): Error {
+  #handleWriteError(error: unknown, path: string): Error {
     if (error instanceof QuorateError) return error;
     if (isFull(error)) {
       this.#context.full?.();
       return diskFull(`not enough disk space for snapshot ${path}; free some space and try again`, error);
     }
-    const told = storageFailed(`cannot write snapshot ${path}: ${asError(error).message}`, error);
-    this.#context.failed(told);
-    return told;
+    const failure = storageFailed(`cannot write snapshot ${path}: ${asError(error).message}`, error);
+    this.#context.failed(failure);
+    return failure;
   }
 }

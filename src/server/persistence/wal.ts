@@ -13,7 +13,7 @@ import type { StorageEvents } from "./storage.ts";
 import type { TailFile } from "./tail.ts";
 
 /** A batch takes queued items until it has this many bytes. */
-const batchBytes = 4 * 1024 * 1024;
+const maxBatchBytes = 4 * 1024 * 1024;
 /** After a batch the tail hint is written within this time. */
 const hintDelayMs = 1000;
 
@@ -22,12 +22,12 @@ export interface WalContext extends ChainContext {
   readonly tail: TailFile;
 }
 
-type Condition =
-  | { readonly is: "open" }
+type WalState =
+  | { readonly type: "open" }
   /** Writes what is queued, takes nothing more. */
-  | { readonly is: "closing" }
-  | { readonly is: "closed" }
-  | { readonly is: "failed"; readonly error: Error };
+  | { readonly type: "closing" }
+  | { readonly type: "closed" }
+  | { readonly type: "failed"; readonly error: Error };
 
 interface Waiter {
   readonly after: number;
@@ -38,7 +38,7 @@ interface Waiter {
 export class Wal {
   readonly #context: WalContext;
   readonly #segments: SegmentChain;
-  #condition: Condition = { is: "open" };
+  #state: WalState = { type: "open" };
   #queue: LogItem[] = [];
   /** Items taken since the start, and how many of them are durable. */
   #accepted = 0;
@@ -48,22 +48,22 @@ export class Wal {
   /** What is still queued at the close will not be written. */
   #gaveUp = false;
   /** Settles when the batch under way, if any, is through. */
-  #run: Promise<void> = Promise.resolve();
+  #writeLoop: Promise<void> = Promise.resolve();
   #wakeRetry: (() => void) | null = null;
   /** A batch does not fit; there is no room for a next segment; what the owner was told of both. */
   #appendFull = false;
   #spareFull = false;
-  #toldFull = false;
+  #reportedFull = false;
   /** A writing of the tail hint is due; settles when the last one is through. */
-  #hinted = false;
-  #hinting: Promise<void> = Promise.resolve();
+  #hintScheduled = false;
+  #hintWrite: Promise<void> = Promise.resolve();
 
   constructor(context: WalContext, start: ChainStart) {
     this.#context = context;
     this.#segments = new SegmentChain(context, start, {
       full: (isFull) => {
         this.#spareFull = isFull;
-        this.#tellFull();
+        this.#reportFull();
         if (!isFull) this.#wakeRetry?.();
       },
       failed: (error) => this.fail(asError(error)),
@@ -77,18 +77,18 @@ export class Wal {
 
   /** Queues an item. Once the log failed or was closed it will never be durable, and nothing says otherwise. */
   append(item: LogItem): void {
-    if (this.#condition.is !== "open") return;
+    if (this.#state.type !== "open") return;
     this.#queue.push(item);
     this.#accepted++;
     if (this.#running) return;
     this.#running = true;
     // At once: peers wait for the disk, and the rest of this turn's work for nobody.
-    this.#run = this.#storeQueue();
+    this.#writeLoop = this.#storeQueue();
   }
 
   /** Resolves when all that was appended before is durable; rejects when it never will be. */
   barrier(): Promise<void> {
-    if (this.#condition.is === "failed") return Promise.reject(this.#condition.error);
+    if (this.#state.type === "failed") return Promise.reject(this.#state.error);
     if (this.#finished === this.#accepted) return Promise.resolve();
     if (this.#gaveUp) return Promise.reject(closedWhileFull());
     return new Promise((resolve, reject) => this.#waiters.push({ after: this.#accepted, resolve, reject }));
@@ -96,7 +96,7 @@ export class Wal {
 
   /** Entries of the group up to this index are not needed any more. */
   async release(group: GroupId, upTo: number): Promise<void> {
-    if (this.#condition.is === "failed") throw this.#condition.error;
+    if (this.#state.type === "failed") throw this.#state.error;
     try {
       await this.#segments.release(group, upTo);
     } catch (error) {
@@ -112,16 +112,16 @@ export class Wal {
 
   /** Starts to write the tail hint. */
   hintNow(): void {
-    if (this.#condition.is !== "open") return;
-    this.#hinting = this.#hinting.then(() => this.#writeHint());
+    if (this.#state.type !== "open") return;
+    this.#hintWrite = this.#hintWrite.then(() => this.#writeHint());
   }
 
   /** Poisons the log: nothing further becomes durable. */
   fail(cause: Error): void {
-    if (this.#condition.is === "failed" || this.#condition.is === "closed") return;
+    if (this.#state.type === "failed" || this.#state.type === "closed") return;
     const { directory, logger, events } = this.#context;
     const error = storageFailed(`the log in ${directory} failed: ${cause.message}`, cause);
-    this.#condition = { is: "failed", error };
+    this.#state = { type: "failed", error };
     this.#queue = [];
     for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
     this.#wakeRetry?.();
@@ -134,8 +134,8 @@ export class Wal {
    * whoever waits for a barrier is told. A disk that hangs is waited for.
    */
   async finish(): Promise<void> {
-    if (this.#condition.is === "open") {
-      this.#condition = { is: "closing" };
+    if (this.#state.type === "open") {
+      this.#state = { type: "closing" };
       this.#wakeRetry?.();
     }
     await this.barrier().catch(() => undefined);
@@ -143,16 +143,16 @@ export class Wal {
 
   /** Finishes and closes the files. */
   async close(): Promise<void> {
-    if (this.#condition.is === "closed") return;
+    if (this.#state.type === "closed") return;
     await this.finish();
     // Never close a file under a write: its number might be another file's by then.
-    await this.#run;
-    await this.#hinting;
-    if (this.#condition.is === "closing") {
+    await this.#writeLoop;
+    await this.#hintWrite;
+    if (this.#state.type === "closing") {
       await this.#writeHint();
       // Recovery does not depend on it.
       await this.#segments.trim().catch(() => undefined);
-      this.#condition = { is: "closed" };
+      this.#state = { type: "closed" };
     }
     await this.#segments.close();
   }
@@ -175,7 +175,7 @@ export class Wal {
     let bytes = 0;
     let count = 0;
     for (const item of this.#queue) {
-      if (count > 0 && bytes + item.bytes > batchBytes) break;
+      if (count > 0 && bytes + item.bytes > maxBatchBytes) break;
       bytes += item.bytes;
       count++;
     }
@@ -191,22 +191,22 @@ export class Wal {
         const tookMs = await this.#segments.write(items, bytes);
         this.#context.events.synced?.(tookMs);
         this.#appendFull = false;
-        this.#tellFull();
+        this.#reportFull();
         return !this.#hasFailed;
       } catch (error) {
         if (!isFull(error)) throw error;
       }
       this.#appendFull = true;
       this.freeSpace();
-      this.#tellFull();
-      if (this.#condition.is !== "open") return this.#giveUp();
-      await this.#pause();
+      this.#reportFull();
+      if (this.#state.type !== "open") return this.#giveUp();
+      await this.#waitForRetry();
       if (this.#hasFailed) return false;
     }
   }
 
   get #hasFailed(): boolean {
-    return this.#condition.is === "failed";
+    return this.#state.type === "failed";
   }
 
   #giveUp(): boolean {
@@ -221,7 +221,7 @@ export class Wal {
   }
 
   /** Waits for the next try: a while, or until there is a spare segment, or the log is closed. */
-  #pause(): Promise<void> {
+  #waitForRetry(): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#context.clock.after(retryMs, () => this.#wakeRetry?.());
       this.#wakeRetry = () => {
@@ -235,16 +235,16 @@ export class Wal {
   #completed(items: readonly LogItem[]): void {
     this.#finished += items.length;
     while ((this.#waiters[0]?.after ?? Number.POSITIVE_INFINITY) <= this.#finished) this.#waiters.shift()?.resolve();
-    const told = new Map<GroupId, number>();
-    for (const { group, number } of items) if (number !== null) told.set(group, number);
-    for (const [group, number] of told) this.#context.events.durable(group, number);
+    const durableWrites = new Map<GroupId, number>();
+    for (const { group, number } of items) if (number !== null) durableWrites.set(group, number);
+    for (const [group, number] of durableWrites) this.#context.events.durable(group, number);
     this.#hintSoon();
   }
 
-  #tellFull(): void {
+  #reportFull(): void {
     const isFull = this.#appendFull || this.#spareFull;
-    if (isFull === this.#toldFull || this.#condition.is === "failed") return;
-    this.#toldFull = isFull;
+    if (isFull === this.#reportedFull || this.#state.type === "failed") return;
+    this.#reportedFull = isFull;
     const { logger, directory, events } = this.#context;
     if (isFull)
       logger.warn({ directory }, "out of disk space: writes that do not fit are blocked until space is freed");
@@ -253,10 +253,10 @@ export class Wal {
   }
 
   #hintSoon(): void {
-    if (this.#hinted) return;
-    this.#hinted = true;
+    if (this.#hintScheduled) return;
+    this.#hintScheduled = true;
     this.#context.clock.after(hintDelayMs, () => {
-      this.#hinted = false;
+      this.#hintScheduled = false;
       this.hintNow();
     });
   }

@@ -4,24 +4,24 @@ import type { Input } from "../consensus/engine.ts";
 import { isMember } from "../consensus/membership.ts";
 import type { ApplierEvents } from "./applier.ts";
 import type { Replica } from "./interface.ts";
-import type { Standing } from "./leader-tracker.ts";
+import type { LeaderTracker } from "./leader-tracker.ts";
 import type { Leasing } from "./leasing.ts";
 import type { LogTrimmer } from "./log-trimmer.ts";
 import type { Peers } from "./peers.ts";
-import type { Intake } from "./proposer.ts";
+import type { Proposer } from "./proposer.ts";
 import type { Reads } from "./reads.ts";
 import type { Reconfigurations } from "./reconfigurations.ts";
 import type { RecoveredAuth } from "./recovered-auth.ts";
 import type { Snapshots } from "./snapshots.ts";
 
 interface Parts {
-  readonly intake: Intake;
+  readonly proposer: Proposer;
   readonly reads: Reads;
   readonly recoveredAuth: RecoveredAuth;
   readonly snapshots: Snapshots;
   readonly trimmer: LogTrimmer;
   readonly peers: Peers;
-  readonly standing: Standing;
+  readonly leaderTracker: LeaderTracker;
   readonly reconfigurations: Reconfigurations;
   readonly leasing: Leasing;
   readonly removed: () => void;
@@ -31,30 +31,30 @@ interface Parts {
 }
 
 export function applierEvents(replica: Replica, parts: Parts): ApplierEvents {
-  const { intake, reads, recoveredAuth, snapshots, trimmer, peers, standing, reconfigurations, leasing } = parts;
+  const { proposer, reads, recoveredAuth, snapshots, trimmer, peers, leaderTracker, reconfigurations, leasing } = parts;
   const { memberId, watches } = replica;
   const updatePeers = (): void => peers.update(replica.keyspace.members.list());
   const leaveIfRemoved = (): void => {
     if (replica.keyspace.members.wasRemoved(memberId)) parts.removed();
   };
   return {
-    isAwaited: (name) => intake.isOwn(name),
-    batchApplied: (name, results) => intake.applied(name, results),
+    isAwaited: (name) => proposer.isOwn(name),
+    batchApplied: (name, results) => proposer.applied(name, results),
     entryApplied: (entry) => {
       recoveredAuth.applied(entry);
-      intake.epochApplied(entry.epoch);
+      proposer.epochApplied(entry.epoch);
       snapshots.entryApplied(entry.data.length);
       trimmer.entryApplied(entry.index, entry.data.length);
     },
     membersChanged: () => {
       updatePeers();
-      standing.tell();
+      leaderTracker.notifyListeners();
     },
     membershipApplied: (membership, context) => {
       updatePeers();
       if (context.length > 0) reconfigurations.applied(context);
       if (!isMember(membership, memberId)) leaveIfRemoved();
-      standing.tell();
+      leaderTracker.notifyListeners();
     },
     leaseGranted: (id, ttl) => leasing.granted(id, ttl),
     leaseRevoked: (id) => leasing.revoked(id),
@@ -62,7 +62,7 @@ export function applierEvents(replica: Replica, parts: Parts): ApplierEvents {
     compacted: () => watches.compacted(),
     installed: (meta) => {
       recoveredAuth.applied(meta);
-      intake.outcomeLost(replica.keyspace.revision);
+      proposer.outcomeLost(replica.keyspace.revision);
       watches.replaceSource(replica.keyspace);
       updatePeers();
       parts.step({ type: "applied", index: meta.index });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rangeRequest } from "../../shared/wire/range-request.ts";
-import { benchClock } from "../../simulator/virtual/testing/test-clock.ts";
+import { createTestClock } from "../../simulator/virtual/testing/test-clock.ts";
 import { type Entry, EntryKind, type SnapshotMeta } from "../consensus/engine.ts";
 import { emptyMembership } from "../consensus/membership.ts";
 import { encodeCommand } from "../state-machine/command.ts";
@@ -21,7 +21,7 @@ function noop(index: number): Entry {
 }
 
 /** An applier behind an empty log; `publish` puts a snapshot on the disk whose key `k` holds the index. */
-function stage(isAwaited = false): {
+function setup(isAwaited = false): {
   applier: Applier;
   publish: (index: number) => void;
   value: () => string | undefined;
@@ -30,7 +30,7 @@ function stage(isAwaited = false): {
   results: CommandResult["type"][];
 } {
   const disk = new MemoryDisk();
-  const { clock } = benchClock();
+  const { clock } = createTestClock();
   const installed: number[] = [];
   const failures: unknown[] = [];
   const results: CommandResult["type"][] = [];
@@ -41,7 +41,7 @@ function stage(isAwaited = false): {
     snapshot: null,
     events: {
       isAwaited: () => isAwaited,
-      batchApplied: (_name, found) => results.push(...found.map(({ type }) => type)),
+      batchApplied: (_name, batchResults) => results.push(...batchResults.map(({ type }) => type)),
       entryApplied() {},
       membershipApplied() {},
       membersChanged() {},
@@ -65,27 +65,27 @@ function stage(isAwaited = false): {
   return { applier, publish, value, installed, failures, results };
 }
 
-const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 test("a snapshot replaces the state, and entries go on behind it", async () => {
-  const { applier, publish, value, installed, failures } = stage();
+  const { applier, publish, value, installed, failures } = setup();
   publish(10);
   applier.install(metaAt(10));
   applier.committed([noop(11)]);
   applier.run();
-  await settled();
+  await nextIteration();
   applier.run();
   assert.deepEqual([applier.index, value(), installed, failures], [11, "10", [10], []]);
 });
 
 test("a newer snapshot that arrives while one is installed takes its place, as soon as the engine knows of it", async () => {
-  const { applier, publish, value, installed, failures } = stage();
+  const { applier, publish, value, installed, failures } = setup();
   applier.install(metaAt(10));
   applier.committed([noop(11), noop(12)]);
   // The one at 20 is on disk already; the engine has yet to hear of it.
   publish(20);
   applier.run();
-  await settled();
+  await nextIteration();
   assert.equal(applier.run(), false);
   assert.deepEqual([applier.index, installed, failures], [0, [], []]);
   applier.install(metaAt(20));
@@ -96,35 +96,35 @@ test("a newer snapshot that arrives while one is installed takes its place, as s
 });
 
 test("a newer snapshot whose installation is asked for already is installed once", async () => {
-  const { applier, publish, value, installed, failures } = stage();
+  const { applier, publish, value, installed, failures } = setup();
   publish(20);
   applier.install(metaAt(10));
   applier.committed([noop(11)]);
   applier.install(metaAt(20));
   applier.committed([noop(21)]);
   applier.run();
-  await settled();
-  while (applier.run()) await settled();
+  await nextIteration();
+  while (applier.run()) await nextIteration();
   assert.deepEqual([applier.index, value(), installed, failures], [21, "20", [20], []]);
 });
 
 test("a newer snapshot is also taken when the engine got there by the log", async () => {
-  const { applier, publish, value, installed, failures } = stage();
+  const { applier, publish, value, installed, failures } = setup();
   publish(12);
   applier.install(metaAt(10));
   applier.run();
-  await settled();
+  await nextIteration();
   applier.committed([noop(11), noop(12), noop(13)]);
-  while (applier.run()) await settled();
+  while (applier.run()) await nextIteration();
   assert.deepEqual([applier.index, value(), installed, failures], [13, "12", [12], []]);
 });
 
 test("an older snapshot than the one to be installed is a failure", async () => {
-  const { applier, publish, failures } = stage();
+  const { applier, publish, failures } = setup();
   publish(9);
   applier.install(metaAt(10));
   applier.run();
-  await settled();
+  await nextIteration();
   assert.match(String(failures[0]), /newest snapshot is at index 9, one of at least 10 was wanted/);
 });
 
@@ -132,7 +132,7 @@ test("what came of a batch is kept for who waits for it, and for nobody else", (
   const name = { proposer: 1n, boot: 1, sequence: 1 };
   const data = encodeBatch(name, [encodeCommand(put("k", "1")), encodeCommand(put("k", "2"))]);
   for (const isAwaited of [true, false]) {
-    const { applier, value, results } = stage(isAwaited);
+    const { applier, value, results } = setup(isAwaited);
     applier.committed([{ index: 1, epoch: 1, kind: EntryKind.command, data }]);
     applier.run();
     assert.deepEqual([value(), results], ["2", isAwaited ? ["put", "put"] : ["done", "done"]]);

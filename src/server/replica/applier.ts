@@ -10,7 +10,7 @@ import { decodeMembershipEntry, emptyMembership, type Membership } from "../cons
 import type { GroupStorage } from "../persistence/storage.ts";
 import { CommandKind, decodeCommand, kindOf } from "../state-machine/command.ts";
 import { type CommandResult, type Keyspace, KeyspaceLoader } from "../state-machine/keyspace.ts";
-import { type BatchName, decodeBatch, entryWeight, MIN_COMMAND_WEIGHT } from "./batch.ts";
+import { type BatchId, decodeBatch, entryWeight, MIN_COMMAND_WEIGHT } from "./batch.ts";
 import { ReplicaCounters } from "./counters.ts";
 
 /** One slice of applying ends after this long; the rest goes on in the next turn. */
@@ -19,8 +19,8 @@ const LOAD_CHUNK_BYTES = 1 << 20;
 
 export interface ApplierEvents {
   /** Somebody here wants to know what came of a batch. */
-  isAwaited(name: BatchName): boolean;
-  batchApplied(name: BatchName, results: readonly CommandResult[]): void;
+  isAwaited(batchId: BatchId): boolean;
+  batchApplied(batchId: BatchId, results: readonly CommandResult[]): void;
   /** After each entry, whatever it is. */
   entryApplied(entry: Entry): void;
   membershipApplied(membership: Membership, context: Uint8Array): void;
@@ -43,13 +43,13 @@ const NOT_AWAITED: CommandResult = { type: "done", revision: 0 };
 /** Where published snapshots are. */
 export type SnapshotSource = Pick<GroupStorage, "openSnapshot">;
 
-type Work =
+type WorkItem =
   | { readonly type: "entry"; readonly entry: Entry }
   | { readonly type: "install"; readonly meta: SnapshotMeta };
 
 /** A batch whose first `results.length` commands are applied. */
-interface OpenBatch {
-  readonly name: BatchName;
+interface PartialBatch {
+  readonly batchId: BatchId;
   readonly commands: readonly Uint8Array[];
   readonly results: CommandResult[];
 }
@@ -59,19 +59,19 @@ export class Applier {
   #index: number;
   #epoch: number;
   #membership: Membership;
-  #work: Work[] = [];
+  #work: WorkItem[] = [];
   #next = 0;
   #queuedBytes = 0;
-  #open: OpenBatch | null = null;
+  #partialBatch: PartialBatch | null = null;
   #indexAtBoundary = 0;
   /** When the last command ended. */
   #now = 0;
   readonly #sliceBytes: number;
   #installing = false;
   /** A loaded snapshot that is newer than the one that was to be installed: it waits until the engine knows of it. */
-  #ahead: Loaded | null = null;
+  #newerSnapshot: LoadedSnapshot | null = null;
   /** The highest index that the engine has given out, as an entry or a snapshot. */
-  #given: number;
+  #highestQueuedIndex: number;
   readonly #clock: Clock;
   readonly #storage: SnapshotSource;
   /** Nothing is left of compacted history, as far as is known. */
@@ -97,7 +97,7 @@ export class Applier {
     this.#storage = options.storage;
     this.#keyspace = options.keyspace;
     this.#index = options.snapshot?.index ?? 0;
-    this.#given = this.#index;
+    this.#highestQueuedIndex = this.#index;
     this.#epoch = options.snapshot?.epoch ?? 0;
     this.#membership = options.snapshot?.membership ?? emptyMembership;
     this.#events = options.events;
@@ -119,7 +119,7 @@ export class Applier {
 
   /** Whether the keyspace includes only a part of an entry. No snapshot may be taken then. */
   get isWithinEntry(): boolean {
-    return this.#open !== null;
+    return this.#partialBatch !== null;
   }
 
   /** What a snapshot taken now stands for. */
@@ -137,18 +137,19 @@ export class Applier {
       this.#work.push({ type: "entry", entry });
       this.#queuedBytes += entryWeight(entry);
     }
-    this.#given = Math.max(this.#given, entries.at(-1)?.index ?? 0);
+    this.#highestQueuedIndex = Math.max(this.#highestQueuedIndex, entries.at(-1)?.index ?? 0);
   }
 
   /** The snapshot is on disk; it replaces the state when what was committed before is applied. */
   install(meta: SnapshotMeta): void {
-    this.#given = Math.max(this.#given, meta.index);
+    this.#highestQueuedIndex = Math.max(this.#highestQueuedIndex, meta.index);
     this.#work.push({ type: "install", meta });
   }
 
   /** Applies a slice; true: there is more to do now. */
   run(): boolean {
-    if (this.#ahead !== null && this.#ahead.meta.index <= this.#given) this.#adopt(this.#ahead);
+    if (this.#newerSnapshot !== null && this.#newerSnapshot.meta.index <= this.#highestQueuedIndex)
+      this.#switchToSnapshot(this.#newerSnapshot);
     if (this.#installing || this.#next === this.#work.length) return false;
     const startedAt = this.#clock.now();
     this.#indexAtBoundary = this.index;
@@ -215,8 +216,8 @@ export class Applier {
         break;
       }
       case EntryKind.command: {
-        const { name, results } = batch as OpenBatch;
-        this.#events.batchApplied(name, results);
+        const { batchId, results } = batch as PartialBatch;
+        this.#events.batchApplied(batchId, results);
         break;
       }
       case EntryKind.hole:
@@ -228,25 +229,25 @@ export class Applier {
   }
 
   /** Continues the entry's batch until it ends or the slice does. */
-  #applyCommands(entry: Entry, deadline: number): OpenBatch {
-    const { name, commands } = this.#open ?? decodeBatch(entry.data);
-    const results = this.#open?.results ?? [];
+  #applyCommands(entry: Entry, deadline: number): PartialBatch {
+    const { batchId, commands } = this.#partialBatch ?? decodeBatch(entry.data);
+    const results = this.#partialBatch?.results ?? [];
     // Results can have all keys in them. Kept for a whole batch where nobody asked, as when a member starts, they
     // could take more memory than there is, at each start.
-    const isAwaited = this.#events.isAwaited(name);
+    const isAwaited = this.#events.isAwaited(batchId);
     const end = Math.min(commands.length, results.length + this.#sliceBytes / MIN_COMMAND_WEIGHT);
     this.#now = this.#clock.now();
     while (results.length < end) {
-      const result = this.#command(commands[results.length] as Uint8Array, isAwaited);
+      const result = this.#applyCommand(commands[results.length] as Uint8Array, isAwaited);
       results.push(isAwaited ? result : NOT_AWAITED);
       if (this.#now >= deadline) break;
     }
-    const batch = { name, commands, results };
-    this.#open = results.length < commands.length ? batch : null;
+    const batch = { batchId, commands, results };
+    this.#partialBatch = results.length < commands.length ? batch : null;
     return batch;
   }
 
-  #command(command: Uint8Array, isAwaited: boolean): CommandResult {
+  #applyCommand(command: Uint8Array, isAwaited: boolean): CommandResult {
     const kind = kindOf(command);
     if (kind === CommandKind.compact || kind === CommandKind.bumpRevision) this.#events.compacting();
     const counters = this.#counters;
@@ -280,16 +281,16 @@ export class Applier {
     loadSnapshot(this.#storage, meta.index).then(
       (loaded) => {
         // A newer one may have arrived meanwhile. The engine must not hear that it is applied before it knows of it.
-        if (loaded.meta.index > this.#given) this.#ahead = loaded;
-        else this.#adopt(loaded);
+        if (loaded.meta.index > this.#highestQueuedIndex) this.#newerSnapshot = loaded;
+        else this.#switchToSnapshot(loaded);
         this.#events.wake();
       },
       (error: unknown) => this.#events.failed(error),
     );
   }
 
-  #adopt({ meta, keyspace }: Loaded): void {
-    this.#ahead = null;
+  #switchToSnapshot({ meta, keyspace }: LoadedSnapshot): void {
+    this.#newerSnapshot = null;
     this.#installing = false;
     this.#counters.installingSnapshot = false;
     keyspace.counts = this.#keyspace.counts;
@@ -308,12 +309,12 @@ export class Applier {
   }
 }
 
-interface Loaded {
+interface LoadedSnapshot {
   readonly meta: SnapshotMeta;
   readonly keyspace: Keyspace;
 }
 
-function indexOf(work: Work): number {
+function indexOf(work: WorkItem): number {
   return work.type === "entry" ? work.entry.index : work.meta.index;
 }
 
@@ -327,7 +328,7 @@ export async function loadKeyspace(storage: SnapshotSource, meta: SnapshotMeta):
 }
 
 /** Reads the newest published snapshot, of at least `index`, back into a keyspace. */
-async function loadSnapshot(storage: SnapshotSource, index: number): Promise<Loaded> {
+async function loadSnapshot(storage: SnapshotSource, index: number): Promise<LoadedSnapshot> {
   const reader = await storage.openSnapshot();
   if (reader === null) throw new InvariantViolation(`the snapshot at index ${index} is not on disk any more`);
   try {

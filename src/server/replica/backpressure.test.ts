@@ -8,7 +8,7 @@ const MIB = 1024 ** 2;
 
 test("at ten times the disks' bandwidth the leader stays, the excess is rejected, and history is compacted", async () => {
   const limits = { maxPendingBytes: 12 * MIB, maxBacklogBytes: MIB, historyBudgetBytes: MIB };
-  const cluster = await TestCluster.found(THREE, limits);
+  const cluster = await TestCluster.bootstrap(THREE, limits);
   const leader = cluster.replica(await cluster.leader());
   const { epoch } = leader.status().engine;
   for (const { storage } of cluster.up) storage.bytesPerMs = 6_000;
@@ -31,22 +31,22 @@ test("at ten times the disks' bandwidth the leader stays, the excess is rejected
 });
 
 test("a burst of short commands is applied in order, a few in each event-loop iteration", async () => {
-  const cluster = await TestCluster.found(THREE, { maxBacklogBytes: MIB });
+  const cluster = await TestCluster.bootstrap(THREE, { maxBacklogBytes: MIB });
   const leader = await cluster.leader();
   const { keyspace } = cluster.replica(leader);
   const first = keyspace.revision + 1;
   const results = Array.from({ length: 3_000 }, () => cluster.propose(leader === 1n ? 2n : 1n, put("k", "v")));
-  let [seen, largestStep] = [keyspace.revision, 0];
+  let [seen, maxStep] = [keyspace.revision, 0];
   await cluster.timeline.run(1_000, () => {
-    [seen, largestStep] = [keyspace.revision, Math.max(largestStep, keyspace.revision - seen)];
+    [seen, maxStep] = [keyspace.revision, Math.max(maxStep, keyspace.revision - seen)];
     return false;
   });
-  assert.equal(largestStep, 128);
+  assert.equal(maxStep, 128);
   assert.ok(results.every(([result], i) => result?.revision === first + i));
 });
 
 test("no snapshot contains a part of an entry, and slow commands end a slice", async (t) => {
-  const cluster = await TestCluster.found(THREE, { snapshotEntries: 1 });
+  const cluster = await TestCluster.bootstrap(THREE, { snapshotEntries: 1 });
   const leader = await cluster.leader();
   const lagging = leader === 1n ? 2n : 1n;
   cluster.crash(lagging);
@@ -73,16 +73,16 @@ test("a backlog in the applier stops proposals and acknowledgements, but not vot
   const backpressure = new Backpressure(100, applier);
   backpressure.durable(1);
   assert.ok(backpressure.allowance <= 0);
-  assert.equal(backpressure.acknowledged(true), 0);
-  assert.equal(backpressure.acknowledged(false), 1);
+  assert.equal(backpressure.lastAcknowledgeableWrite(true), 0);
+  assert.equal(backpressure.lastAcknowledgeableWrite(false), 1);
   backpressure.durable(2);
-  assert.equal(backpressure.acknowledged(true), 1);
+  assert.equal(backpressure.lastAcknowledgeableWrite(true), 1);
   applier.backlogBytes = 90;
-  assert.deepEqual([backpressure.allowance, backpressure.acknowledged(true)], [10, 2]);
+  assert.deepEqual([backpressure.allowance, backpressure.lastAcknowledgeableWrite(true)], [10, 2]);
 });
 
 test("a member that catches up is sent a few messages at a time, and acknowledges all of them", async () => {
-  const cluster = await TestCluster.found(THREE, { maxBacklogBytes: MIB });
+  const cluster = await TestCluster.bootstrap(THREE, { maxBacklogBytes: MIB });
   const leader = await cluster.leader();
   const lagging = leader === 1n ? 2n : 1n;
   cluster.crash(lagging);

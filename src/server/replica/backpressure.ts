@@ -28,7 +28,7 @@ export class Backpressure {
   }
 
   /** Records a write that was handed to the storage, and returns the size of its entries. */
-  issued({ number, entries }: Write): number {
+  recordWrite({ number, entries }: Write): number {
     let bytes = 0;
     let size = 0;
     for (const entry of entries) {
@@ -48,7 +48,7 @@ export class Backpressure {
   }
 
   /** Returns the last durable write that peers may be told of. An election never waits for the applier. */
-  acknowledged(hasLeader: boolean): number {
+  lastAcknowledgeableWrite(hasLeader: boolean): number {
     if (!hasLeader || this.#applier.backlogBytes <= this.#limitBytes) this.#acknowledged = this.#durable;
     return this.#acknowledged;
   }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { decodeBatch, decodeForward, encodeBatch, forwardHeader } from "./batch.ts";
+import { decodeBatch, decodeForward, encodeBatch, encodeForwardHeader } from "./batch.ts";
 
 const names = fc.record({
   proposer: fc.bigInt({ min: 0n, max: (1n << 64n) - 1n }),
@@ -13,7 +13,7 @@ const commands = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 10 });
 test("a batch comes back as it was", () => {
   fc.assert(
     fc.property(names, commands, (name, list) => {
-      assert.deepEqual(decodeBatch(encodeBatch(name, list)), { name: { ...name }, commands: list });
+      assert.deepEqual(decodeBatch(encodeBatch(name, list)), { batchId: { ...name }, commands: list });
     }),
   );
 });
@@ -31,7 +31,7 @@ test("a cut or lengthened batch is refused, never read past its end", () => {
 test("a forwarded batch names the epoch it is meant for", () => {
   const name = { proposer: 7n, boot: 9, sequence: 2 ** 32 + 3 };
   const batch = encodeBatch(name, [Uint8Array.of(1, 2, 3)]);
-  const payload = Buffer.concat([forwardHeader(2 ** 40, name), batch]);
+  const payload = Buffer.concat([encodeForwardHeader(2 ** 40, name), batch]);
   assert.deepEqual(decodeForward(payload), { epoch: 2 ** 40, boot: 9, sequence: 2 ** 32 + 3, batch });
 });
 

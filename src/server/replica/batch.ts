@@ -23,7 +23,7 @@ export const MIN_COMMAND_WEIGHT = 2048;
 
 const LOW_BITS = 2 ** 32;
 
-export interface BatchName {
+export interface BatchId {
   readonly proposer: MemberId;
   readonly boot: number;
   /** Below 2^48: enough for 890 years at ten thousand turns a second. */
@@ -45,71 +45,71 @@ export function entryWeight({ kind, data }: Entry): number {
   return kind === EntryKind.command ? batchWeight(data) : data.length;
 }
 
-export function encodeBatch(name: BatchName, commands: readonly Uint8Array[]): Uint8Array {
+export function encodeBatch(batchId: BatchId, commands: readonly Uint8Array[]): Uint8Array {
   let size = HEADER_BYTES;
   for (const command of commands) size += sizeInBatch(command);
   const bytes = allocate(size);
   const view = new DataView(bytes.buffer);
   view.setUint16(0, FORMAT, true);
-  view.setUint16(2, Math.floor(name.sequence / LOW_BITS), true);
-  view.setUint32(4, name.boot, true);
-  view.setBigUint64(8, name.proposer, true);
-  view.setUint32(16, name.sequence % LOW_BITS, true);
+  view.setUint16(2, Math.floor(batchId.sequence / LOW_BITS), true);
+  view.setUint32(4, batchId.boot, true);
+  view.setBigUint64(8, batchId.proposer, true);
+  view.setUint32(16, batchId.sequence % LOW_BITS, true);
   view.setUint32(20, commands.length, true);
-  let at = HEADER_BYTES;
+  let offset = HEADER_BYTES;
   for (const command of commands) {
-    view.setUint32(at, command.length, true);
-    bytes.set(command, at + 4);
-    at += 4 + command.length;
+    view.setUint32(offset, command.length, true);
+    bytes.set(command, offset + 4);
+    offset += 4 + command.length;
   }
   return markImmutable(bytes);
 }
 
 /** @throws RangeError if the bytes are no batch: the log is then not ours to read. */
-export function decodeBatch(bytes: Uint8Array): { name: BatchName; commands: Uint8Array[] } {
+export function decodeBatch(bytes: Uint8Array): { batchId: BatchId; commands: Uint8Array[] } {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length < HEADER_BYTES || view.getUint8(0) !== FORMAT) {
     throw new RangeError(`not a command batch of format ${FORMAT}: ${bytes.length} bytes`);
   }
   const count = view.getUint32(20, true);
   const commands: Uint8Array[] = [];
-  let at = HEADER_BYTES;
+  let offset = HEADER_BYTES;
   for (let i = 0; i < count; i++) {
-    const length = view.getUint32(at, true);
-    if (at + 4 + length > bytes.length) throw new RangeError(`command ${i} of ${count} ends behind its batch`);
-    commands.push(bytes.subarray(at + 4, at + 4 + length));
-    at += 4 + length;
+    const length = view.getUint32(offset, true);
+    if (offset + 4 + length > bytes.length) throw new RangeError(`command ${i} of ${count} ends behind its batch`);
+    commands.push(bytes.subarray(offset + 4, offset + 4 + length));
+    offset += 4 + length;
   }
-  if (at !== bytes.length) throw new RangeError(`${bytes.length - at} bytes too many behind ${count} commands`);
-  const name = {
+  if (offset !== bytes.length) throw new RangeError(`${bytes.length - offset} bytes too many behind ${count} commands`);
+  const batchId = {
     proposer: view.getBigUint64(8, true),
     boot: view.getUint32(4, true),
     sequence: view.getUint16(2, true) * LOW_BITS + view.getUint32(16, true),
   };
-  return { name, commands };
+  return { batchId, commands };
 }
 
 /** A forwarded batch on its way to the leader of an epoch: u64 epoch | u32 boot | u64 sequence, then the batch. */
 const FORWARD_HEADER_BYTES = 20;
 
-export interface Forwarded {
+export interface ForwardedBatch {
   readonly epoch: number;
   readonly boot: number;
   readonly sequence: number;
   readonly batch: Uint8Array;
 }
 
-export function forwardHeader(epoch: number, name: BatchName): Uint8Array {
+export function encodeForwardHeader(epoch: number, batchId: BatchId): Uint8Array {
   const bytes = new Uint8Array(FORWARD_HEADER_BYTES);
   const view = new DataView(bytes.buffer);
   view.setBigUint64(0, BigInt(epoch), true);
-  view.setUint32(8, name.boot, true);
-  view.setBigUint64(12, BigInt(name.sequence), true);
+  view.setUint32(8, batchId.boot, true);
+  view.setBigUint64(12, BigInt(batchId.sequence), true);
   return bytes;
 }
 
 /** Null if the bytes are no forwarded batch. */
-export function decodeForward(payload: Uint8Array): Forwarded | null {
+export function decodeForward(payload: Uint8Array): ForwardedBatch | null {
   if (payload.length < FORWARD_HEADER_BYTES + HEADER_BYTES) return null;
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
   const epoch = Number(view.getBigUint64(0, true));

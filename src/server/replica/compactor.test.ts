@@ -3,24 +3,27 @@ import { test } from "node:test";
 import { AlarmType } from "../state-machine/alarms.ts";
 import { decodeCommand } from "../state-machine/command.ts";
 import { Driver } from "../state-machine/testing/driver.ts";
-import { Housekeeping } from "./compactor.ts";
+import { Compactor } from "./compactor.ts";
 
 test("a quota that is used up is said in the log, once, and so is room again", () => {
   const driver = new Driver();
-  const said: string[] = [];
-  const say = (_fields: unknown, message: string): void => void said.push(message);
-  const housekeeping = new Housekeeping(
+  const messages: string[] = [];
+  const log = (_fields: unknown, message: string): void => void messages.push(message);
+  const compactor = new Compactor(
     { historyBudgetBytes: 0, autoCompaction: { mode: "off" }, quotaBytes: 1_000 },
     (command) => void driver.apply(decodeCommand(command)),
-    { debug: say, info: say, warn: say, error: say },
+    { debug: log, info: log, warn: log, error: log },
   );
   driver.put("a", "x".repeat(1_000));
   driver.apply({ type: "alarm", action: "activate", memberId: 7n, alarm: AlarmType.noSpace });
-  for (const now of [1_000, 2_000, 3_000]) housekeeping.tick(now, driver.keyspace);
-  assert.match(said.join("\n"), /^live data reached the quota of 1000 bytes, so writes are rejected: delete keys.*$/);
+  for (const now of [1_000, 2_000, 3_000]) compactor.tick(now, driver.keyspace);
+  assert.match(
+    messages.join("\n"),
+    /^live data reached the quota of 1000 bytes, so writes are rejected: delete keys.*$/,
+  );
   driver.delete("a");
-  for (const now of [4_000, 5_000]) housekeeping.tick(now, driver.keyspace);
-  assert.deepEqual(said.slice(1), ["live data is below the quota again: accepting writes"]);
+  for (const now of [4_000, 5_000]) compactor.tick(now, driver.keyspace);
+  assert.deepEqual(messages.slice(1), ["live data is below the quota again: accepting writes"]);
   assert.deepEqual(driver.keyspace.alarms.list(), []);
 });
 
@@ -30,15 +33,15 @@ test("history over its budget is compacted at the next tick, with one compaction
   const options = { historyBudgetBytes: 5_000, autoCompaction: { mode: "off" }, quotaBytes: 0 } as const;
   const ignore = (): void => undefined;
   const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
-  const housekeeping = new Housekeeping(options, (command) => void proposed.push(command), logger);
+  const compactor = new Compactor(options, (command) => void proposed.push(command), logger);
   for (let now = 0; now < 20; now++) {
     driver.put("a", "x".repeat(1_000));
-    housekeeping.tick(now, driver.keyspace);
+    compactor.tick(now, driver.keyspace);
   }
   assert.equal(proposed.length, 1);
   for (let now = 20; now < 23; now++) {
     for (const command of proposed.splice(0)) driver.apply(decodeCommand(command));
-    housekeeping.tick(now, driver.keyspace);
+    compactor.tick(now, driver.keyspace);
   }
   assert.ok(driver.keyspace.historyBytes <= 5_000);
 });

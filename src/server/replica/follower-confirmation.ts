@@ -9,7 +9,7 @@ import type { MemberId } from "../../environment.ts";
 import type { Status } from "../consensus/engine.ts";
 
 /** The epoch that a follower vouches for; 0 if it may have forgotten a vote. */
-export function endorsedEpoch({ role, untrusted, epoch }: Status): number {
+export function confirmableEpoch({ role, untrusted, epoch }: Status): number {
   return role === "follower" && !untrusted ? epoch : 0;
 }
 

@@ -80,5 +80,5 @@ export interface Replica {
   /** Resolves when `to` leads (0n: whoever is best). Only on the leader. */
   transferLeadership(to: MemberId): Promise<void>;
   /** Called after leader, role, epoch or membership changed. Returns the way to stop. */
-  onStatusChange(handle: () => void): () => void;
+  onStatusChange(listener: () => void): () => void;
 }

@@ -10,28 +10,28 @@ import type { LeaseId } from "../../shared/wire/kv.ts";
 import type { Status } from "../consensus/engine.ts";
 import type { MemberRegistry } from "../state-machine/members.ts";
 import type { ReplicaCounters } from "./counters.ts";
-import { confirmsLeadership, endorsedEpoch } from "./follower-confirmation.ts";
+import { confirmableEpoch, confirmsLeadership } from "./follower-confirmation.ts";
 import type { MemberChange, MemberChanged } from "./interface.ts";
 import type { Leasing } from "./leasing.ts";
 import { changeMembership } from "./membership-changes.ts";
-import { Operation, type Requests } from "./peer-rpc.ts";
+import { Operation, type PeerRpc } from "./peer-rpc.ts";
 import type { Reconfiguration } from "./reconfigurations.ts";
 import { RenewalBatcher } from "./renewal-batcher.ts";
 
 /** A question that may be asked twice is asked again, of the next leader, after one of these answers. */
-const ASK_AGAIN: ReadonlySet<string> = new Set([
+const RETRYABLE_CODES: ReadonlySet<string> = new Set([
   "NOT_LEADER",
   "NO_LEADER",
   "LEADER_CHANGED",
   "TIMEOUT_LEADER_FAIL",
   "TIMEOUT_CONNECTION_LOST",
 ]);
-const ASK_AGAIN_MS = 50;
+const RETRY_DELAY_MS = 50;
 
 export interface LeaderCallPorts {
   readonly clock: Clock;
   readonly counters: ReplicaCounters;
-  readonly requests: Requests;
+  readonly rpc: PeerRpc;
   readonly leasing: Leasing;
   readonly status: () => Status;
   readonly stopped: () => boolean;
@@ -55,13 +55,13 @@ export class LeaderCalls {
     this.#renewals = new RenewalBatcher(ports.clock, (ids) => this.#renewBatch(ids));
   }
 
-  get leads(): boolean {
+  get isLeader(): boolean {
     return this.#ports.status().role === "leader";
   }
 
   renewLease(id: LeaseId): Promise<number> {
     const isBatched = this.#ports.status().epoch !== this.#unbatchedEpoch;
-    return isBatched ? this.#renewals.renew(id) : this.renewAlone(id);
+    return isBatched ? this.#renewals.renew(id) : this.renewUnbatched(id);
   }
 
   /** Serves a follower's batch: see `Leasing.renewAll`. */
@@ -80,11 +80,11 @@ export class LeaderCalls {
     const deadline = this.#deadline();
     let ttls: readonly unknown[] = [];
     try {
-      ttls = await this.#repeatable<readonly unknown[]>(
+      ttls = await this.#callWithRetries<readonly unknown[]>(
         () => this.#renewAsLeader(ids, false),
         Operation.renewLease,
-        () => ({ ids: ids.map(String), epoch: endorsedEpoch(this.#ports.status()) }),
-        (answer) => (Array.isArray(answer) ? answer : []),
+        () => ({ ids: ids.map(String), epoch: confirmableEpoch(this.#ports.status()) }),
+        (response) => (Array.isArray(response) ? response : []),
         deadline,
       );
     } catch (error) {
@@ -92,14 +92,14 @@ export class LeaderCalls {
       if (!(error instanceof QuorateError) || error.code !== "MALFORMED_REQUEST") throw error;
       this.#unbatchedEpoch = this.#ports.status().epoch;
     }
-    return ids.map((id, at) => {
-      const ttl = ttls[at];
-      return typeof ttl === "number" ? ttl : this.renewAlone(id, deadline);
+    return ids.map((id, index) => {
+      const ttl = ttls[index];
+      return typeof ttl === "number" ? ttl : this.renewUnbatched(id, deadline);
     });
   }
 
-  renewAlone(id: LeaseId, deadline?: number): Promise<number> {
-    return this.#repeatable(
+  renewUnbatched(id: LeaseId, deadline?: number): Promise<number> {
+    return this.#callWithRetries(
       async () => {
         const ttl = await this.#ports.leasing.renew(id);
         if (ttl > 0) this.#ports.counters.leasesRenewed++;
@@ -107,19 +107,19 @@ export class LeaderCalls {
       },
       Operation.renewLease,
       () => ({ id: id.toString() }),
-      (answer) => (typeof answer === "number" ? answer : 0),
+      (response) => (typeof response === "number" ? response : 0),
       deadline,
     );
   }
 
   leaseTimeToLive(id: LeaseId): Promise<{ grantedTtl: number; ttl: number } | null> {
-    return this.#repeatable(
+    return this.#callWithRetries(
       () => this.#ports.leasing.timeToLive(id),
       Operation.leaseTimeToLive,
       () => ({ id: id.toString() }),
-      (answer) => {
-        if (answer === null || typeof answer !== "object") return null;
-        const { grantedTtl, ttl } = answer as { grantedTtl?: unknown; ttl?: unknown };
+      (response) => {
+        if (response === null || typeof response !== "object") return null;
+        const { grantedTtl, ttl } = response as { grantedTtl?: unknown; ttl?: unknown };
         return typeof grantedTtl === "number" && typeof ttl === "number" ? { grantedTtl, ttl } : null;
       },
     );
@@ -128,16 +128,16 @@ export class LeaderCalls {
   /** Asked once: a change whose fate is unknown must not be made twice. */
   async changeMembership(change: MemberChange): Promise<MemberChanged> {
     if (this.#ports.stopped()) throw etcdErrors.serverStopped();
-    if (this.leads) return await this.#changeAsLeader(change);
+    if (this.isLeader) return await this.#changeAsLeader(change);
     const args = change.type === "add" ? change : { type: change.type, id: change.id.toString() };
-    const id = BigInt(String(await this.#ask(Operation.changeMembership, args)));
+    const id = BigInt(String(await this.#callLeader(Operation.changeMembership, args)));
     // What the leader has applied, this member must have too before it answers.
     await new Promise<void>((resolve, reject) => {
       this.#ports.linearize((error) => (error === null ? resolve() : reject(error)));
     });
     const list = this.#ports.members().list();
-    const gone = { id, name: "", peerUrls: [], clientUrls: [], isLearner: false };
-    return { member: list.find((member) => member.id === id) ?? gone, members: list };
+    const removedMember = { id, name: "", peerUrls: [], clientUrls: [], isLearner: false };
+    return { member: list.find((member) => member.id === id) ?? removedMember, members: list };
   }
 
   async #changeAsLeader(change: MemberChange): Promise<MemberChanged> {
@@ -156,29 +156,29 @@ export class LeaderCalls {
     return this.#ports.clock.now() + this.#ports.timeoutMs;
   }
 
-  async #repeatable<T>(
-    here: () => Promise<T>,
+  async #callWithRetries<T>(
+    runLocally: () => Promise<T>,
     operation: Operation,
     args: () => unknown,
-    read: (answer: unknown) => T,
+    parseResponse: (response: unknown) => T,
     deadline: number = this.#deadline(),
   ): Promise<T> {
     const { clock, stopped } = this.#ports;
     for (;;) {
       try {
-        return this.leads ? await here() : read(await this.#ask(operation, args()));
+        return this.isLeader ? await runLocally() : parseResponse(await this.#callLeader(operation, args()));
       } catch (error) {
-        const passing = error instanceof QuorateError && ASK_AGAIN.has(error.code);
-        if (!passing || stopped() || clock.now() + ASK_AGAIN_MS >= deadline) throw error;
-        await new Promise<void>((resolve) => clock.after(ASK_AGAIN_MS, resolve));
+        const isRetryable = error instanceof QuorateError && RETRYABLE_CODES.has(error.code);
+        if (!isRetryable || stopped() || clock.now() + RETRY_DELAY_MS >= deadline) throw error;
+        await new Promise<void>((resolve) => clock.after(RETRY_DELAY_MS, resolve));
       }
     }
   }
 
-  #ask(operation: Operation, args: unknown): Promise<unknown> {
+  #callLeader(operation: Operation, args: unknown): Promise<unknown> {
     const leader: MemberId = this.#ports.status().leader;
     if (this.#ports.stopped()) return Promise.reject(etcdErrors.serverStopped());
     if (leader === 0n) return Promise.reject(etcdErrors.noLeader());
-    return this.#ports.requests.ask(leader, operation, args, this.#ports.timeoutMs);
+    return this.#ports.rpc.call(leader, operation, args, this.#ports.timeoutMs);
   }
 }

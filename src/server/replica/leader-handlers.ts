@@ -6,24 +6,24 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { MemberChange } from "./interface.ts";
 import type { LeaderCalls } from "./leader-calls.ts";
-import { type Answer, Operation } from "./peer-rpc.ts";
+import { Operation, type RpcHandler } from "./peer-rpc.ts";
 
 /** @param calls is not called before the first request */
-export function leaderAnswers(calls: () => LeaderCalls): ReadonlyMap<number, Answer> {
+export function leaderHandlers(calls: () => LeaderCalls): ReadonlyMap<number, RpcHandler> {
   /** A question is passed on once only: a member that does not lead says so. */
   const asLeader =
-    (answer: (args: Record<string, unknown>, from: MemberId) => Promise<unknown>): Answer =>
+    (handler: (args: Record<string, unknown>, from: MemberId) => Promise<unknown>): RpcHandler =>
     (args, from) => {
-      if (!calls().leads) return Promise.reject(etcdErrors.notLeader());
-      return answer((args ?? {}) as Record<string, unknown>, from);
+      if (!calls().isLeader) return Promise.reject(etcdErrors.notLeader());
+      return handler((args ?? {}) as Record<string, unknown>, from);
     };
-  return new Map<number, Answer>([
+  return new Map<number, RpcHandler>([
     [
       Operation.renewLease,
       asLeader(async ({ id, ids, epoch }, from) =>
         Array.isArray(ids)
           ? await calls().renewForwarded(ids.map(toId), from, epoch)
-          : await calls().renewAlone(toId(id)),
+          : await calls().renewUnbatched(toId(id)),
       ),
     ],
     [Operation.leaseTimeToLive, asLeader(async ({ id }) => await calls().leaseTimeToLive(toId(id)))],
@@ -34,8 +34,12 @@ export function leaderAnswers(calls: () => LeaderCalls): ReadonlyMap<number, Ans
   ]);
 }
 
-function malformed(what: string): QuorateError {
-  return new QuorateError("MALFORMED_REQUEST", GrpcStatus.invalidArgument, `malformed request from a member: ${what}`);
+function malformed(description: string): QuorateError {
+  return new QuorateError(
+    "MALFORMED_REQUEST",
+    GrpcStatus.invalidArgument,
+    `malformed request from a member: ${description}`,
+  );
 }
 
 function toId(value: unknown): bigint {

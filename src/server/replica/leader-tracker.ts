@@ -2,9 +2,9 @@ import type { Clock, MemberId } from "../../environment.ts";
 import type { Status } from "../consensus/engine.ts";
 
 /** What a replica remembers of its engine's status from one change to the next, and who wants to hear of changes. */
-export class Standing {
+export class LeaderTracker {
   readonly #clock: Clock;
-  readonly #handlers = new Set<() => void>();
+  readonly #listeners = new Set<() => void>();
   #leader: MemberId = 0n;
   #leaderlessSince: number;
   #isUntrusted: boolean;
@@ -40,12 +40,12 @@ export class Standing {
   }
 
   /** @returns what ends it */
-  onChange(handle: () => void): () => void {
-    this.#handlers.add(handle);
-    return () => this.#handlers.delete(handle);
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
-  tell(): void {
-    for (const handle of this.#handlers) handle();
+  notifyListeners(): void {
+    for (const listener of this.#listeners) listener();
   }
 }

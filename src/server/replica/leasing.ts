@@ -9,7 +9,7 @@ import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
-import { ownCommand } from "../state-machine/command.ts";
+import { clusterCommand } from "../state-machine/command.ts";
 import type { CommandResult, Keyspace } from "../state-machine/keyspace.ts";
 import { Lessor } from "../state-machine/lessor.ts";
 
@@ -20,7 +20,7 @@ export interface LeasingPorts {
   readonly clock: Clock;
   readonly keyspace: () => Keyspace;
   /** The epoch in which this member leads by now, as far as its engine knows; 0: it does not lead. */
-  readonly epochLed: () => number;
+  readonly leaderEpoch: () => number;
   /** For the leadership of `epoch` only: what time has made true for one leader is no order to the next. */
   readonly propose: (command: Uint8Array, epoch: number, done: (result: CommandResult) => void) => void;
   /** Calls back when this member has proven that it leads and has applied all that was committed. */
@@ -29,7 +29,7 @@ export interface LeasingPorts {
 }
 
 /** Somebody who waits for an expired lease to be gone. */
-interface Revoking {
+interface RevocationWaiter {
   readonly resolve: () => void;
   readonly reject: (error: QuorateError) => void;
 }
@@ -37,7 +37,7 @@ interface Revoking {
 export class Leasing {
   readonly #lessor = new Lessor();
   readonly #ports: LeasingPorts;
-  readonly #revoking = new Map<LeaseId, Revoking[]>();
+  readonly #revocationWaiters = new Map<LeaseId, RevocationWaiter[]>();
   /** The epoch of the leadership for which it counts; 0: none. */
   #epoch = 0;
 
@@ -47,12 +47,12 @@ export class Leasing {
 
   /** The epoch for which this member counts, and in which it still leads; 0: none. An engine is deposed before it says so. */
   get epoch(): number {
-    return this.#epoch !== 0 && this.#ports.epochLed() === this.#epoch ? this.#epoch : 0;
+    return this.#epoch !== 0 && this.#ports.leaderEpoch() === this.#epoch ? this.#epoch : 0;
   }
 
   /** This member leads and has applied everything its predecessors committed. */
   promote(): void {
-    const epoch = this.#ports.epochLed();
+    const epoch = this.#ports.leaderEpoch();
     if (epoch === this.#epoch) return;
     this.demote();
     this.#epoch = epoch;
@@ -63,8 +63,8 @@ export class Leasing {
     if (this.#epoch === 0) return;
     this.#epoch = 0;
     this.#lessor.demote();
-    const waiting = [...this.#revoking.values()].flat();
-    this.#revoking.clear();
+    const waiting = [...this.#revocationWaiters.values()].flat();
+    this.#revocationWaiters.clear();
     for (const { reject } of waiting) reject(etcdErrors.notLeader());
   }
 
@@ -74,9 +74,9 @@ export class Leasing {
 
   revoked(id: LeaseId): void {
     if (this.#epoch !== 0) this.#lessor.revoked(id);
-    const waiting = this.#revoking.get(id);
+    const waiting = this.#revocationWaiters.get(id);
     if (waiting === undefined) return;
-    this.#revoking.delete(id);
+    this.#revocationWaiters.delete(id);
     for (const { resolve } of waiting) resolve();
   }
 
@@ -87,11 +87,11 @@ export class Leasing {
     for (const id of this.#lessor.expired(now, MAX_EXPIRED_PER_TICK)) {
       this.#ports.expired();
       // A failed revocation is reported as expired again by the lessor.
-      this.#ports.propose(ownCommand({ type: "leaseRevoke", id }), epoch, () => {});
+      this.#ports.propose(clusterCommand({ type: "leaseRevoke", id }), epoch, () => {});
     }
     const checkpoints = this.#lessor.checkpoints(now);
     if (checkpoints.length > 0) {
-      this.#ports.propose(ownCommand({ type: "leaseCheckpoint", checkpoints }), epoch, (result) => {
+      this.#ports.propose(clusterCommand({ type: "leaseCheckpoint", checkpoints }), epoch, (result) => {
         if (result.type === "error") return;
         for (const { id, remainingTtl } of checkpoints) this.#checkpointed(id, remainingTtl);
       });
@@ -103,13 +103,13 @@ export class Leasing {
    * @throws QuorateError NOT_LEADER if this member does not lead (any more): ask the one that does.
    */
   async renew(id: LeaseId): Promise<number> {
-    await this.#assured();
+    await this.#confirmLeadership();
     const ttl = this.#lessor.renew(id, this.#ports.clock.now());
     if (ttl !== null) {
-      if (this.#lessor.isCheckpointVoid(id)) await this.#forgetCheckpoint(id);
+      if (this.#lessor.isCheckpointStale(id)) await this.#clearCheckpoint(id);
       return ttl;
     }
-    if (this.#ports.keyspace().leases.get(id) !== null) await this.#gone(id);
+    if (this.#ports.keyspace().leases.get(id) !== null) await this.#waitForRevocation(id);
     return 0;
   }
 
@@ -120,17 +120,17 @@ export class Leasing {
    * @throws QuorateError NOT_LEADER
    */
   async renewAll(ids: readonly LeaseId[], isConfirmed: boolean): Promise<(number | null)[]> {
-    if (!isConfirmed || this.epoch === 0) await this.#assured();
+    if (!isConfirmed || this.epoch === 0) await this.#confirmLeadership();
     const now = this.#ports.clock.now();
     return ids.map((id) => {
       const ttl = this.#lessor.renew(id, now);
       if (ttl === null) return this.#ports.keyspace().leases.get(id) === null ? 0 : null;
-      return this.#lessor.isCheckpointVoid(id) ? null : ttl;
+      return this.#lessor.isCheckpointStale(id) ? null : ttl;
     });
   }
 
   async timeToLive(id: LeaseId): Promise<{ grantedTtl: number; ttl: number } | null> {
-    await this.#assured();
+    await this.#confirmLeadership();
     const lease = this.#ports.keyspace().leases.get(id);
     if (lease === null) return null;
     const remaining = this.#lessor.remaining(id, this.#ports.clock.now());
@@ -138,8 +138,8 @@ export class Leasing {
   }
 
   /** A successor must not count down from a checkpoint that is older than a renewal the client was told of. */
-  #forgetCheckpoint(id: LeaseId): Promise<void> {
-    const command = ownCommand({ type: "leaseCheckpoint", checkpoints: [{ id, remainingTtl: 0 }] });
+  #clearCheckpoint(id: LeaseId): Promise<void> {
+    const command = clusterCommand({ type: "leaseCheckpoint", checkpoints: [{ id, remainingTtl: 0 }] });
     return new Promise((resolve, reject) => {
       this.#ports.propose(command, this.#epoch, (result) => {
         if (result.type === "error") return reject(result.error);
@@ -154,7 +154,7 @@ export class Leasing {
   }
 
   /** This member leads, and has applied all that was committed when it was asked. */
-  async #assured(): Promise<void> {
+  async #confirmLeadership(): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       this.#ports.linearize((error) => (error === null ? resolve() : reject(error)));
     });
@@ -162,10 +162,10 @@ export class Leasing {
     if (this.epoch === 0) throw etcdErrors.notLeader();
   }
 
-  #gone(id: LeaseId): Promise<void> {
+  #waitForRevocation(id: LeaseId): Promise<void> {
     return new Promise((resolve, reject) => {
-      const waiting = this.#revoking.get(id);
-      if (waiting === undefined) this.#revoking.set(id, [{ resolve, reject }]);
+      const waiting = this.#revocationWaiters.get(id);
+      if (waiting === undefined) this.#revocationWaiters.set(id, [{ resolve, reject }]);
       else waiting.push({ resolve, reject });
     });
   }

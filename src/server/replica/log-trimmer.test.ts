@@ -7,7 +7,7 @@ const VALUE: string = "x".repeat(1_000);
 
 /** A step is four puts. */
 async function start(ids: bigint[], options: TestClusterOptions = {}): Promise<TestCluster> {
-  const cluster = await TestCluster.found(ids, { catchUpBytes: 5_000, ...options });
+  const cluster = await TestCluster.bootstrap(ids, { catchUpBytes: 5_000, ...options });
   await cluster.leader();
   return cluster;
 }

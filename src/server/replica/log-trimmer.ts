@@ -6,7 +6,7 @@
  */
 import type { Engine, Input } from "../consensus/engine.ts";
 import type { ReplicaOptions } from "./options.ts";
-import { type Answer, Operation, type Requests } from "./peer-rpc.ts";
+import { Operation, type PeerRpc, type RpcHandler } from "./peer-rpc.ts";
 
 /** The log is trimmed in steps of this many bytes, and the last full step is kept. */
 const STEP_BYTES: number = 1 << 20;
@@ -16,13 +16,13 @@ const INTERVAL_MS = 100;
 const RETRY_MS = 1_000;
 
 /** Responds with the index up to which this member needs no entry from a peer. */
-export function retainedIndexAnswer(engine: Engine): [Operation, Answer] {
+export function retainedIndexHandler(engine: Engine): [Operation, RpcHandler] {
   return [Operation.retainedIndex, () => Promise.resolve(Math.min(engine.status.applied, engine.status.durableIndex))];
 }
 
 export class LogTrimmer {
   readonly #options: ReplicaOptions;
-  readonly #requests: Requests;
+  readonly #requests: PeerRpc;
   readonly #step: (input: Input) => void;
   /** The indexes at which the last full step began and ended, and the bytes applied since. */
   #stepStart = 0;
@@ -30,7 +30,7 @@ export class LogTrimmer {
   #bytes = 0;
   #dueAt = 0;
 
-  constructor(options: ReplicaOptions, requests: Requests, step: (input: Input) => void) {
+  constructor(options: ReplicaOptions, requests: PeerRpc, step: (input: Input) => void) {
     this.#options = options;
     this.#requests = requests;
     this.#step = step;
@@ -63,7 +63,7 @@ export class LogTrimmer {
     const { engine, memberId, callTimeoutMs } = this.#options;
     const { voters, outgoing, learners } = engine.status.membership;
     const peers = [...new Set([...voters, ...outgoing, ...learners])].filter((id) => id !== memberId);
-    const responses = peers.map((id) => this.#requests.ask(id, Operation.retainedIndex, null, callTimeoutMs));
+    const responses = peers.map((id) => this.#requests.call(id, Operation.retainedIndex, null, callTimeoutMs));
     return Math.min(...(await Promise.all(responses)).map((index) => (Number.isInteger(index) ? Number(index) : 0)));
   }
 }

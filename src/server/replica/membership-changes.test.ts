@@ -7,7 +7,7 @@ import type { Member, MemberRegistry } from "../state-machine/members.ts";
 import type { MemberChange } from "./interface.ts";
 import { changeMembership } from "./membership-changes.ts";
 
-const sound: PeerProgress = {
+const healthy: PeerProgress = {
   learner: false,
   state: "replicate",
   match: 10,
@@ -20,7 +20,7 @@ const sound: PeerProgress = {
 };
 
 /** What the leader 1 of three voters says to a change, its peers being like this; null: it proposes it. */
-async function answer(
+async function tryChange(
   change: MemberChange,
   peers: Readonly<Record<string, Partial<PeerProgress>>>,
   phase2Quorum?: number,
@@ -37,7 +37,7 @@ async function answer(
     id: 1n,
     membership: createMembership(ids),
     phase2Quorum,
-    peers: new Map([2n, 3n].map((id) => [id, { ...sound, ...peers[String(id)] }])),
+    peers: new Map([2n, 3n].map((id) => [id, { ...healthy, ...peers[String(id)] }])),
   };
   const registry: Partial<MemberRegistry> = {
     list: () => ids.map(member),
@@ -69,33 +69,33 @@ describe("a change that would leave no working majority is refused", () => {
   const add: MemberChange = { type: "add", peerUrls: ["http://10.0.0.9:2380"], learner: false };
 
   test("all voters are sound: it is proposed", async () => {
-    assert.equal(await answer(remove, {}), null);
-    assert.equal(await answer(add, {}), null);
+    assert.equal(await tryChange(remove, {}), null);
+    assert.equal(await tryChange(add, {}), null);
   });
 
   test("one that stays, or is needed beside a new one, is silent", async () => {
-    const code = await answer(remove, { 2: { active: false } });
+    const code = await tryChange(remove, { 2: { active: false } });
     assert.match(String(code), /UNHEALTHY/);
-    assert.equal(await answer(add, { 2: { active: false } }), code);
-    assert.equal(await answer(remove, { 3: { active: false } }), null);
+    assert.equal(await tryChange(add, { 2: { active: false } }), code);
+    assert.equal(await tryChange(remove, { 3: { active: false } }), null);
   });
 
   test("where one copy commits, all who stay must be there to elect; where all must, too", async () => {
-    const lone: MemberChange = { type: "remove", id: 2n };
+    const removal: MemberChange = { type: "remove", id: 2n };
     for (const phase2Quorum of [1, 3]) {
-      assert.equal(await answer(lone, {}, phase2Quorum), null);
-      assert.match(String(await answer(lone, { 3: { untrusted: true } }, phase2Quorum)), /UNHEALTHY/);
+      assert.equal(await tryChange(removal, {}, phase2Quorum), null);
+      assert.match(String(await tryChange(removal, { 3: { untrusted: true } }, phase2Quorum)), /UNHEALTHY/);
       // It has not started, and would be needed.
-      assert.match(String(await answer(add, {}, phase2Quorum)), phase2Quorum === 1 ? /STARTED/ : /null/);
+      assert.match(String(await tryChange(add, {}, phase2Quorum)), phase2Quorum === 1 ? /STARTED/ : /null/);
     }
   });
 
   // Its vote counts for nothing, so without the one that goes nobody could be elected: seed 1000237 of the simulator.
   test("it answers, but cannot prove that it kept what it acknowledged", async () => {
-    const code = await answer(remove, { 2: { untrusted: true } });
+    const code = await tryChange(remove, { 2: { untrusted: true } });
     assert.match(String(code), /UNHEALTHY/);
-    assert.equal(await answer(add, { 3: { untrusted: true } }), code);
-    assert.equal(await answer(remove, { 3: { untrusted: true } }), null);
+    assert.equal(await tryChange(add, { 3: { untrusted: true } }), code);
+    assert.equal(await tryChange(remove, { 3: { untrusted: true } }), null);
   });
 });
 
@@ -103,7 +103,7 @@ describe("a change that would leave no working majority is refused", () => {
 // next addition made it somebody else, for whom its disk is not.
 test("a member that is added again after its addition was lost is the same; one that was removed is not", async () => {
   const removed = new Set<MemberId>();
-  const added = async (peerUrls: readonly string[]): Promise<MemberId> => {
+  const addMember = async (peerUrls: readonly string[]): Promise<MemberId> => {
     const members: Member[] = [];
     const registry: Partial<MemberRegistry> = {
       list: () => members,
@@ -125,11 +125,11 @@ test("a member that is added again after its addition was lost is the same; one 
     return member.id;
   };
   const urls = ["http://10.0.0.4:2380", "http://10.1.0.4:2380"];
-  const first = await added(urls);
-  assert.equal(await added(urls.toReversed()), first);
-  assert.notEqual(await added(["http://10.0.0.5:2380"]), first);
+  const first = await addMember(urls);
+  assert.equal(await addMember(urls.toReversed()), first);
+  assert.notEqual(await addMember(["http://10.0.0.5:2380"]), first);
   removed.add(first);
-  const second = await added(urls);
+  const second = await addMember(urls);
   assert.notEqual(second, first);
-  assert.equal(await added(urls), second);
+  assert.equal(await addMember(urls), second);
 });

@@ -16,7 +16,7 @@ import type { Reconfiguration } from "./reconfigurations.ts";
 /** As in etcd. */
 const DEFAULT_MAX_LEARNERS = 1;
 /** A learner may be promoted when it has at least this part of the leader's log. */
-const READY = 0.9;
+const PROMOTION_READY_FRACTION = 0.9;
 
 export interface MembershipPorts {
   readonly status: () => Status;
@@ -32,9 +32,9 @@ export function changeMembership(change: MemberChange, ports: MembershipPorts): 
   return new Promise((resolve, reject) => {
     let planned: Member | null = null;
     const plan = (): Reconfiguration => {
-      const made = planChange(change, ports.members().list(), ports);
-      planned = made.member;
-      return made;
+      const result = planChange(change, ports.members().list(), ports);
+      planned = result.member;
+      return result;
     };
     ports.reconfigure(plan, (error) => {
       if (error !== null) return reject(error);
@@ -43,8 +43,8 @@ export function changeMembership(change: MemberChange, ports: MembershipPorts): 
       const member: Member = planned;
       const applied = after.find(({ id }) => id === member.id);
       // An addition may be certain before it is applied.
-      const isToCome = change.type === "add" && applied === undefined;
-      resolve({ member: applied ?? member, members: isToCome ? [...after, member] : after });
+      const isPendingAddition = change.type === "add" && applied === undefined;
+      resolve({ member: applied ?? member, members: isPendingAddition ? [...after, member] : after });
     });
   });
 }
@@ -66,19 +66,19 @@ function planChange(change: MemberChange, members: readonly Member[], ports: Mem
         requireStarted(members, 1, { changed: null, status: ports.status() });
         requireHealthy(ports.status());
       }
-      const id = idFor(change.peerUrls, ports.members());
+      const id = deriveMemberId(change.peerUrls, ports.members());
       const member = { id, name: "", peerUrls: [...change.peerUrls], clientUrls: [], isLearner: change.learner };
       const role = change.learner ? "learner" : "voter";
       return {
         change: { set: [{ id, role }], remove: [] },
         context: encodeMemberContext({ op: "add", member }),
         // It is committed only when the new one has it, which is started when the operator has heard that it was added.
-        isFinalOnDisk: !change.learner && isAlone(ports.status()),
+        isFinalOnDisk: !change.learner && isOnlyVoter(ports.status()),
         member,
       };
     }
     case "remove": {
-      const member = find(change.id, members);
+      const member = findMember(change.id, members);
       if (ports.strict && !member.isLearner) {
         requireStarted(members, -1, { changed: member, status: ports.status() });
         requireReachableWithout(member.id, ports.status());
@@ -91,11 +91,11 @@ function planChange(change: MemberChange, members: readonly Member[], ports: Mem
       };
     }
     case "promote": {
-      const member = find(change.id, members);
+      const member = findMember(change.id, members);
       if (!member.isLearner) throw etcdErrors.notLearner();
       const status = ports.status();
       const progress = status.peers.get(member.id);
-      if (progress === undefined || progress.match < status.commit * READY || progress.match === 0) {
+      if (progress === undefined || progress.match < status.commit * PROMOTION_READY_FRACTION || progress.match === 0) {
         throw etcdErrors.learnerNotReady();
       }
       if (ports.strict) requireStarted(members, 1, { changed: member, status });
@@ -105,7 +105,7 @@ function planChange(change: MemberChange, members: readonly Member[], ports: Mem
   }
 }
 
-function isAlone({ id, membership }: Status): boolean {
+function isOnlyVoter({ id, membership }: Status): boolean {
   return membership.voters.every((voter) => voter === id);
 }
 
@@ -118,14 +118,14 @@ function isPeerUrl(url: string): boolean {
   }
 }
 
-function find(id: MemberId, members: readonly Member[]): Member {
-  const member = members.find((one) => one.id === id);
+function findMember(id: MemberId, members: readonly Member[]): Member {
+  const member = members.find((candidate) => candidate.id === id);
   if (member === undefined) throw etcdErrors.memberNotFound();
   return member;
 }
 
 /** How many of so many voters must be there for the group to get on: to elect a leader, and to commit. */
-function needed(voters: number, { phase2Quorum }: Status): number {
+function requiredVoters(voters: number, { phase2Quorum }: Status): number {
   const majority = Math.floor(voters / 2) + 1;
   if (phase2Quorum === undefined) return majority;
   const accepting = Math.min(phase2Quorum, voters);
@@ -138,21 +138,21 @@ function needed(voters: number, { phase2Quorum }: Status): number {
  */
 function requireStarted(
   members: readonly Member[],
-  voters: 1 | -1,
+  voterDelta: 1 | -1,
   { changed, status }: { readonly changed: Member | null; readonly status: Status },
 ): void {
-  const without = voters === -1 ? changed : null;
+  const removed = voterDelta === -1 ? changed : null;
   const before = members.filter(({ isLearner }) => !isLearner);
-  const promoted = voters === 1 && changed !== null ? 1 : 0;
-  const started = promoted + before.filter((member) => member.name !== "" && member !== without).length;
-  const after = before.length + voters;
-  if (voters === 1 && before.length === 1 && started === 1) return;
-  if (voters === -1 && without !== null && without.name === "") return;
-  if (started < needed(after, status)) throw etcdErrors.notEnoughStartedMembers();
+  const promoted = voterDelta === 1 && changed !== null ? 1 : 0;
+  const started = promoted + before.filter((member) => member.name !== "" && member !== removed).length;
+  const after = before.length + voterDelta;
+  if (voterDelta === 1 && before.length === 1 && started === 1) return;
+  if (voterDelta === -1 && removed !== null && removed.name === "") return;
+  if (started < requiredVoters(after, status)) throw etcdErrors.notEnoughStartedMembers();
 }
 
 /** Whether the voter answers, and counts in quorums: one that may have lost what it acknowledged does not. */
-function isSound(id: MemberId, status: Status): boolean {
+function isHealthy(id: MemberId, status: Status): boolean {
   if (id === status.id) return true;
   const peer = status.peers.get(id);
   return peer !== undefined && peer.active && !peer.untrusted;
@@ -160,15 +160,15 @@ function isSound(id: MemberId, status: Status): boolean {
 
 /** A new voter that has not started counts as down: all others should be there. */
 function requireHealthy(status: Status): void {
-  if (!status.membership.voters.every((id) => isSound(id, status))) throw etcdErrors.unhealthy();
+  if (!status.membership.voters.every((id) => isHealthy(id, status))) throw etcdErrors.unhealthy();
 }
 
 /** Of those that stay so many must answer that they get on: without them, not even the removal could be made good. */
 function requireReachableWithout(removed: MemberId, status: Status): void {
-  const stay = status.membership.voters.filter((id) => id !== removed);
-  if (stay.length === 0) throw etcdErrors.notEnoughStartedMembers();
-  const sound = stay.filter((id) => isSound(id, status)).length;
-  if (sound < needed(stay.length, status)) throw etcdErrors.unhealthy();
+  const remaining = status.membership.voters.filter((id) => id !== removed);
+  if (remaining.length === 0) throw etcdErrors.notEnoughStartedMembers();
+  const healthy = remaining.filter((id) => isHealthy(id, status)).length;
+  if (healthy < requiredVoters(remaining.length, status)) throw etcdErrors.unhealthy();
 }
 
 /**
@@ -176,7 +176,7 @@ function requireReachableWithout(removed: MemberId, status: Status): void {
  * may hear of its addition, and write down who it is, before the addition is lost with its leader; the next one must
  * not make it somebody else.
  */
-function idFor(peerUrls: readonly string[], members: MemberRegistry): MemberId {
+function deriveMemberId(peerUrls: readonly string[], members: MemberRegistry): MemberId {
   const urls = [...peerUrls].sort().join();
   for (let seed = 0; ; seed += 2) {
     const id = (BigInt(murmur3(urls, seed)) << 32n) | BigInt(murmur3(urls, seed + 1));

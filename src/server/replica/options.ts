@@ -5,7 +5,7 @@ import type { Engine, SnapshotMeta } from "../consensus/engine.ts";
 import type { Transport } from "../peers/transport.ts";
 import type { GroupStorage } from "../persistence/storage.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
-import type { HousekeepingOptions } from "./compactor.ts";
+import type { CompactorOptions } from "./compactor.ts";
 import type { SnapshotPolicy } from "./snapshot-taker.ts";
 
 export interface ReplicaOptions {
@@ -28,7 +28,7 @@ export interface ReplicaOptions {
   readonly snapshotChunkBytes: number;
   /** Without an acknowledgement for this long, what was sent of a snapshot is sent again. */
   readonly snapshotResendMs: number;
-  readonly housekeeping: HousekeepingOptions;
+  readonly compactor: CompactorOptions;
   readonly strictReconfigCheck: boolean;
   /** Default: 1. */
   readonly maxLearners?: number | undefined;

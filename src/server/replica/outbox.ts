@@ -29,11 +29,11 @@ export class Outbox {
     if (write === this.#durable) return;
     this.#durable = write;
     if (this.#held.length === 0) return;
-    const still: Outbound[] = [];
+    const remaining: Outbound[] = [];
     for (const message of this.#held) {
       if (message.after <= write) this.#send(message);
-      else still.push(message);
+      else remaining.push(message);
     }
-    this.#held = still;
+    this.#held = remaining;
   }
 }

@@ -3,7 +3,7 @@ import type { Clock, GroupId, MemberId, Scheduled } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
 import type { FrameKind, LinkStatus, Peer, Transport } from "../peers/transport.ts";
 import type { ReplicaCounters } from "./counters.ts";
-import { Operation, type Requests } from "./peer-rpc.ts";
+import { Operation, type PeerRpc } from "./peer-rpc.ts";
 
 const PROBE_INTERVAL_MS = 2_000;
 const PROBE_TIMEOUT_MS = 5_000;
@@ -66,7 +66,7 @@ export class PeerMeter implements Transport {
     if (this.#connected.delete(id) && peer !== undefined) peer.disconnects++;
   }
 
-  startProbes(requests: Requests): void {
+  startProbes(requests: PeerRpc): void {
     this.stopProbes();
     this.#nextProbe = this.#clock.after(PROBE_INTERVAL_MS, () => {
       this.startProbes(requests);
@@ -82,9 +82,9 @@ export class PeerMeter implements Transport {
    * Peers ignore unknown operations, so a new one could not measure older members. Every version rejects a lease query
    * without an ID at once and without side effects, and that response completes the round trip.
    */
-  #probe(id: MemberId, requests: Requests): void {
+  #probe(id: MemberId, rpc: PeerRpc): void {
     const startedAt = this.#clock.now();
-    requests.ask(id, Operation.leaseTimeToLive, null, PROBE_TIMEOUT_MS).catch((error: unknown) => {
+    rpc.call(id, Operation.leaseTimeToLive, null, PROBE_TIMEOUT_MS).catch((error: unknown) => {
       const peer = this.#counters.peers.get(id);
       if (peer === undefined || !(error instanceof QuorateError)) return;
       if (error.code === "TIMEOUT_CONNECTION_LOST") peer.sendFailures++;

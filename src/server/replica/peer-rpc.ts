@@ -20,34 +20,34 @@ export type Operation = (typeof Operation)[keyof typeof Operation];
 /** Most bytes of one question or answer. */
 const MAX_REQUEST_BYTES: number = 1 << 16;
 
-export type Answer = (args: unknown, from: MemberId) => Promise<unknown>;
+export type RpcHandler = (args: unknown, from: MemberId) => Promise<unknown>;
 
-export interface RequestPorts {
+export interface PeerRpcPorts {
   readonly environment: { readonly clock: Clock };
   readonly transport: Transport;
   readonly group: GroupId;
 }
 
-interface Waiting {
+interface PendingCall {
   readonly to: MemberId;
-  readonly resolve: (answer: unknown) => void;
+  readonly resolve: (response: unknown) => void;
   readonly reject: (error: unknown) => void;
   readonly timer: Scheduled;
 }
 
-export class Requests {
+export class PeerRpc {
   #nextId = 1;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #pending = new Map<number, PendingCall>();
   readonly #clock: Clock;
   readonly #transport: Transport;
   readonly #group: GroupId;
-  readonly #answers: ReadonlyMap<number, Answer>;
+  readonly #handlers: ReadonlyMap<number, RpcHandler>;
 
-  constructor({ environment, transport, group }: RequestPorts, answers: ReadonlyMap<number, Answer>) {
+  constructor({ environment, transport, group }: PeerRpcPorts, handlers: ReadonlyMap<number, RpcHandler>) {
     this.#clock = environment.clock;
     this.#transport = transport;
     this.#group = group;
-    this.#answers = answers;
+    this.#handlers = handlers;
   }
 
   /** It leaves at once: somebody waits for it. */
@@ -57,71 +57,71 @@ export class Requests {
     return sent;
   }
 
-  ask(to: MemberId, operation: Operation, args: unknown, timeoutMs: number): Promise<unknown> {
+  call(to: MemberId, operation: Operation, args: unknown, timeoutMs: number): Promise<unknown> {
     const id = this.#nextId++ >>> 0;
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => {
-        this.#waiting.delete(id);
+        this.#pending.delete(id);
         reject(etcdErrors.timeoutDueToConnectionLost());
       });
-      this.#waiting.set(id, { to, resolve, reject, timer });
-      if (!this.#send(to, FrameKind.request, frame(id, operation, args))) this.#fail(id, etcdErrors.noLeader());
+      this.#pending.set(id, { to, resolve, reject, timer });
+      if (!this.#send(to, FrameKind.request, encodeFrame(id, operation, args))) this.#fail(id, etcdErrors.noLeader());
     });
   }
 
-  request(from: MemberId, payload: Uint8Array): void {
-    const question = parse(payload);
-    if (question === null) return;
-    const answer = this.#answers.get(question.code);
-    if (answer === undefined) return;
-    answer(question.body, from).then(
-      (body) => this.#send(from, FrameKind.response, frame(question.id, 1, body ?? null)),
-      (error: unknown) => this.#send(from, FrameKind.response, frame(question.id, 0, describe(error))),
+  handleRequest(from: MemberId, payload: Uint8Array): void {
+    const request = decodeFrame(payload);
+    if (request === null) return;
+    const handler = this.#handlers.get(request.code);
+    if (handler === undefined) return;
+    handler(request.body, from).then(
+      (body) => this.#send(from, FrameKind.response, encodeFrame(request.id, 1, body ?? null)),
+      (error: unknown) => this.#send(from, FrameKind.response, encodeFrame(request.id, 0, serializeError(error))),
     );
   }
 
-  response(from: MemberId, payload: Uint8Array): void {
-    const answer = parse(payload);
-    if (answer === null) return;
-    const waiting = this.#waiting.get(answer.id);
-    if (waiting === undefined || waiting.to !== from) return;
-    if (answer.code !== 1) {
-      this.#fail(answer.id, revive(answer.body));
+  handleResponse(from: MemberId, payload: Uint8Array): void {
+    const response = decodeFrame(payload);
+    if (response === null) return;
+    const pending = this.#pending.get(response.id);
+    if (pending === undefined || pending.to !== from) return;
+    if (response.code !== 1) {
+      this.#fail(response.id, deserializeError(response.body));
       return;
     }
-    this.#waiting.delete(answer.id);
-    waiting.timer.cancel();
-    waiting.resolve(answer.body);
+    this.#pending.delete(response.id);
+    pending.timer.cancel();
+    pending.resolve(response.body);
   }
 
   /** Another member leads: those asked before will not answer, or have nothing to say any more. */
   leaderChanged(leader: MemberId): void {
-    for (const [id, waiting] of this.#waiting) {
-      if (waiting.to !== leader) this.#fail(id, etcdErrors.timeoutDueToLeaderFail());
+    for (const [id, pending] of this.#pending) {
+      if (pending.to !== leader) this.#fail(id, etcdErrors.timeoutDueToLeaderFail());
     }
   }
 
   /** The link to a peer broke: its answers will not come. */
   linkLost(peer: MemberId): void {
-    for (const [id, waiting] of this.#waiting) {
-      if (waiting.to === peer) this.#fail(id, etcdErrors.timeoutDueToConnectionLost());
+    for (const [id, pending] of this.#pending) {
+      if (pending.to === peer) this.#fail(id, etcdErrors.timeoutDueToConnectionLost());
     }
   }
 
   stop(): void {
-    for (const id of this.#waiting.keys()) this.#fail(id, etcdErrors.serverStopped());
+    for (const id of this.#pending.keys()) this.#fail(id, etcdErrors.serverStopped());
   }
 
   #fail(id: number, error: unknown): void {
-    const waiting = this.#waiting.get(id);
-    if (waiting === undefined) return;
-    this.#waiting.delete(id);
-    waiting.timer.cancel();
-    waiting.reject(error);
+    const pending = this.#pending.get(id);
+    if (pending === undefined) return;
+    this.#pending.delete(id);
+    pending.timer.cancel();
+    pending.reject(error);
   }
 }
 
-function frame(id: number, code: number, body: unknown): Uint8Array {
+function encodeFrame(id: number, code: number, body: unknown): Uint8Array {
   // The spaces reserve the header, which saves a second buffer.
   const bytes = encoder.encode(`     ${JSON.stringify(body)}`);
   new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, id, true);
@@ -129,7 +129,7 @@ function frame(id: number, code: number, body: unknown): Uint8Array {
   return bytes;
 }
 
-function parse(payload: Uint8Array): { id: number; code: number; body: unknown } | null {
+function decodeFrame(payload: Uint8Array): { id: number; code: number; body: unknown } | null {
   if (payload.length < 5 || payload.length > MAX_REQUEST_BYTES) return null;
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
   try {
@@ -140,19 +140,19 @@ function parse(payload: Uint8Array): { id: number; code: number; body: unknown }
   }
 }
 
-interface WrittenError {
+interface SerializedError {
   readonly code: string;
   readonly status: number;
   readonly message: string;
 }
 
-function describe(error: unknown): WrittenError {
+function serializeError(error: unknown): SerializedError {
   if (error instanceof QuorateError) return { code: error.code, status: error.status, message: error.message };
   return { code: "INTERNAL", status: GrpcStatus.internal, message: String(error) };
 }
 
-function revive(body: unknown): QuorateError {
-  const { code, status, message } = (body ?? {}) as Partial<WrittenError>;
+function deserializeError(body: unknown): QuorateError {
+  const { code, status, message } = (body ?? {}) as Partial<SerializedError>;
   const known = Object.values(GrpcStatus).find((value) => value === status);
   return new QuorateError(
     typeof code === "string" ? code : "INTERNAL",

@@ -12,7 +12,7 @@ interface PeerUrls {
   readonly peerUrls: readonly string[];
 }
 
-const FAREWELL_MS = 5_000;
+const REMOVAL_GRACE_MS = 5_000;
 
 /** @throws QuorateError `CONFIG` naming an invalid URL */
 export function peerAddress(url: string): Address {
@@ -50,26 +50,26 @@ export class Peers {
     const peers = new Map<MemberId, readonly string[]>();
     for (const { id, peerUrls } of [...this.#known, ...members]) if (id !== this.#self) peers.set(id, peerUrls);
     for (const [id, urls] of this.#peers) {
-      if (!peers.has(id)) this.#leaving.set(id, { urls, until: this.#clock.now() + FAREWELL_MS });
+      if (!peers.has(id)) this.#leaving.set(id, { urls, until: this.#clock.now() + REMOVAL_GRACE_MS });
     }
     for (const id of peers.keys()) this.#leaving.delete(id);
     this.#peers = peers;
-    this.#tell();
+    this.#updateTransport();
   }
 
   tick(): void {
     const now = this.#clock.now();
-    const over = [...this.#leaving].filter(([, { until }]) => until <= now);
-    if (over.length === 0) return;
-    for (const [id] of over) this.#leaving.delete(id);
-    this.#tell();
+    const expired = [...this.#leaving].filter(([, { until }]) => until <= now);
+    if (expired.length === 0) return;
+    for (const [id] of expired) this.#leaving.delete(id);
+    this.#updateTransport();
   }
 
   connected(): MemberId[] {
     return [...this.#peers.keys()].filter((id) => this.#transport.link(id)?.connected === true);
   }
 
-  #tell(): void {
+  #updateTransport(): void {
     const peers: Peer[] = [];
     for (const [id, urls] of this.#peers) peers.push({ id, addresses: this.#addresses(urls) });
     for (const [id, { urls }] of this.#leaving) peers.push({ id, addresses: this.#addresses(urls) });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { CommandResult } from "../state-machine/keyspace.ts";
 import { MAX_BATCH_BYTES } from "./batch.ts";
-import { Forwards, Proposals } from "./proposals.ts";
+import { ForwardDeduplicator, Proposals } from "./proposals.ts";
 
 const command = (size = 1): Uint8Array => new Uint8Array(size);
 const done: CommandResult = { type: "done", revision: 7 };
@@ -14,14 +14,14 @@ function proposals(
 ): { all: Proposals; add: (size?: number, deadline?: number) => string[] } {
   const all = new Proposals({ maxCommands, maxBytes });
   const add = (size = 1, deadline = 1_000): string[] => {
-    const answers: string[] = [];
+    const results: string[] = [];
     const taken = all.add(
       command(size),
-      (result) => answers.push(result.type === "error" ? result.error.message : result.type),
+      (result) => results.push(result.type === "error" ? result.error.message : result.type),
       deadline,
     );
-    if (!taken) answers.push("not taken");
-    return answers;
+    if (!taken) results.push("not taken");
+    return results;
   };
   return { all, add };
 }
@@ -91,13 +91,13 @@ test("what an older epoch can no longer apply is proposed again, in its order an
 
 test("a batch that was applied is not answered twice when its epoch ends", () => {
   const { all, add } = proposals();
-  const answers = add();
+  const results = add();
   const batch = all.takeBatch(1, frame);
   all.applied(batch?.sequence ?? 0, [done]);
   all.applied(batch?.sequence ?? 0, [done]);
   all.epochApplied(2);
   assert.equal(all.hasWaiting, false);
-  assert.deepEqual(answers, ["done"]);
+  assert.deepEqual(results, ["done"]);
 });
 
 test("a batch never overtakes one that the link did not take", () => {
@@ -155,32 +155,32 @@ test("a batch that nobody waits for is not sent any more", () => {
 
 test("who asks for it is told what became of a command that was answered too early", () => {
   const { all } = proposals();
-  const told: string[] = [];
-  const tell = ({ type }: CommandResult): void => void told.push(type);
+  const reported: string[] = [];
+  const report = ({ type }: CommandResult): void => void reported.push(type);
   for (const epoch of [1, 2]) {
-    all.add(command(), tell, 100, { late: tell });
+    all.add(command(), report, 100, { late: report });
     const batch = all.takeBatch(epoch, frame);
     all.expire(100, true, 7);
     if (epoch === 1) all.epochApplied(2);
     all.applied(batch?.sequence ?? 0, [done]);
     all.applied(batch?.sequence ?? 0, [done]);
   }
-  assert.deepEqual(told, ["error", "error", "done"], "what its epoch has not applied never will be");
+  assert.deepEqual(reported, ["error", "error", "done"], "what its epoch has not applied never will be");
   assert.equal(all.hasInFlight || all.hasWaiting, false);
 });
 
 test("a command for one epoch only is refused in any other, before and after it was proposed", () => {
   const { all, add } = proposals();
-  const answers: string[] = [];
-  const done = (result: CommandResult): void => void answers.push(result.type === "error" ? result.error.message : "");
+  const results: string[] = [];
+  const done = (result: CommandResult): void => void results.push(result.type === "error" ? result.error.message : "");
   all.add(command(), done, 1_000, { onlyInEpoch: 4 });
   all.refuseOutdated(4, 7);
   all.takeBatch(4, frame);
   all.epochApplied(5);
-  assert.deepEqual(answers, []);
+  assert.deepEqual(results, []);
   add();
   all.refuseOutdated(5, 7);
-  assert.deepEqual(answers, ["etcdserver: leader changed"]);
+  assert.deepEqual(results, ["etcdserver: leader changed"]);
   assert.equal(all.takeBatch(5, frame)?.commands.length, 1);
 });
 
@@ -190,7 +190,7 @@ test("what is withdrawn keeps its order, whatever is withdrawn first", () => {
     all.add(Uint8Array.of(name), () => {}, 1_000);
     all.takeBatch(4, frame);
   }
-  for (const sequence of [1, 2, 3]) all.withdraw(sequence);
+  for (const sequence of [1, 2, 3]) all.requeue(sequence);
   assert.deepEqual(
     all.takeBatch(5, frame)?.commands.map((pending) => pending.command[0]),
     [1, 2, 3],
@@ -227,12 +227,12 @@ test("stopping says the same of a batch whose link was replaced: it may have arr
 });
 
 test("a leader takes each forwarded batch once an epoch, and those of a restarted member", () => {
-  const forwards = new Forwards();
-  assert.equal(forwards.take(3, 1n, 10, 1), true);
-  assert.equal(forwards.take(3, 1n, 10, 2), true);
-  assert.equal(forwards.take(3, 1n, 10, 1), false);
-  assert.equal(forwards.take(3, 1n, 10, 2), false);
-  assert.equal(forwards.take(3, 2n, 10, 1), true);
-  assert.equal(forwards.take(3, 1n, 11, 1), true);
-  assert.equal(forwards.take(4, 1n, 11, 1), true);
+  const forwards = new ForwardDeduplicator();
+  assert.equal(forwards.accept(3, 1n, 10, 1), true);
+  assert.equal(forwards.accept(3, 1n, 10, 2), true);
+  assert.equal(forwards.accept(3, 1n, 10, 1), false);
+  assert.equal(forwards.accept(3, 1n, 10, 2), false);
+  assert.equal(forwards.accept(3, 2n, 10, 1), true);
+  assert.equal(forwards.accept(3, 1n, 11, 1), true);
+  assert.equal(forwards.accept(4, 1n, 11, 1), true);
 });

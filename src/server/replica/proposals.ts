@@ -32,7 +32,7 @@ export interface PendingCommand {
   readonly late: ((result: CommandResult) => void) | null;
   /** Of the call: what goes back to waiting keeps its place. */
   readonly order: number;
-  answered: boolean;
+  isCompleted: boolean;
 }
 
 export interface InFlightBatch {
@@ -99,7 +99,7 @@ export class Proposals {
       onlyInEpoch: onlyInEpoch ?? null,
       late: late ?? null,
       order,
-      answered: false,
+      isCompleted: false,
     });
     this.#count++;
     this.#bytes += command.length;
@@ -115,7 +115,7 @@ export class Proposals {
     if (outdated.length === 0) return;
     this.#waiting = this.#waiting.filter((pending) => !isOutdated(pending));
     for (const pending of outdated)
-      this.#answer(pending, { type: "error", revision, error: etcdErrors.leaderChanged() });
+      this.#complete(pending, { type: "error", revision, error: etcdErrors.leaderChanged() });
   }
 
   /** Takes the next commands that fit into one batch; null if none wait. `encode` names and frames them. */
@@ -152,13 +152,13 @@ export class Proposals {
    */
   sendUnsent(epoch: number, to: MemberId, send: (batch: InFlightBatch) => boolean): void {
     if (this.#unsent.length === 0) return;
-    let isTaken = true;
+    let isSent = true;
     this.#unsent = this.#unsent.filter((batch) => {
       if (!this.#inFlight.has(batch.sequence)) return false;
-      if (!isTaken || batch.epoch !== epoch) return true;
-      isTaken = send(batch);
-      if (isTaken) batch.sentTo = to;
-      return !isTaken;
+      if (!isSent || batch.epoch !== epoch) return true;
+      isSent = send(batch);
+      if (isSent) batch.sentTo = to;
+      return !isSent;
     });
   }
 
@@ -173,18 +173,18 @@ export class Proposals {
     const batch = this.#inFlight.get(sequence);
     if (batch === undefined) return;
     this.#inFlight.delete(sequence);
-    batch.commands.forEach((pending, at) => {
-      const result = results[at];
+    batch.commands.forEach((pending, index) => {
+      const result = results[index];
       if (result === undefined) return;
-      if (pending.answered) pending.late?.(result);
-      else this.#answer(pending, result);
+      if (pending.isCompleted) pending.late?.(result);
+      else this.#complete(pending, result);
     });
   }
 
   /** The batch certainly has no effect and never will: its commands wait again, before all others. */
-  withdraw(sequence: number): void {
+  requeue(sequence: number): void {
     const batch = this.#inFlight.get(sequence);
-    if (batch !== undefined) this.#withdraw([batch]);
+    if (batch !== undefined) this.#requeue([batch]);
   }
 
   /** An entry of `epoch` was applied: batches of older epochs can no longer be. */
@@ -192,23 +192,23 @@ export class Proposals {
     // Looked at once an epoch, not with each entry: what is taken later is of this epoch at least.
     if (epoch <= this.#epochApplied) return;
     this.#epochApplied = epoch;
-    const over: InFlightBatch[] = [];
-    for (const batch of this.#inFlight.values()) if (batch.epoch < epoch) over.push(batch);
-    if (over.length > 0) this.#withdraw(over);
+    const outdated: InFlightBatch[] = [];
+    for (const batch of this.#inFlight.values()) if (batch.epoch < epoch) outdated.push(batch);
+    if (outdated.length > 0) this.#requeue(outdated);
   }
 
   /** All at once: there may be thousands, and each would move all that wait. */
-  #withdraw(batches: readonly InFlightBatch[]): void {
+  #requeue(batches: readonly InFlightBatch[]): void {
     for (const { sequence } of batches) this.#inFlight.delete(sequence);
-    const again = batches.flatMap(({ commands }) => commands.filter((pending) => !pending.answered));
-    if (again.length > 0) this.#waiting = [...again, ...this.#waiting].sort((a, b) => a.order - b.order);
+    const requeued = batches.flatMap(({ commands }) => commands.filter((pending) => !pending.isCompleted));
+    if (requeued.length > 0) this.#waiting = [...requeued, ...this.#waiting].sort((a, b) => a.order - b.order);
   }
 
   /** The state was replaced by a snapshot, which may or may not contain what is in flight. */
   outcomeLost(revision: number): void {
     for (const batch of this.#inFlight.values()) {
       for (const pending of batch.commands) {
-        this.#answer(pending, { type: "error", revision, error: etcdErrors.timeoutDueToLeaderFail() });
+        this.#complete(pending, { type: "error", revision, error: etcdErrors.timeoutDueToLeaderFail() });
       }
     }
     this.#inFlight.clear();
@@ -222,8 +222,8 @@ export class Proposals {
     if (now < this.#nextDeadline) return 0;
     let count = 0;
     let next = Number.POSITIVE_INFINITY;
-    const overdue = (pending: PendingCommand): boolean => {
-      if (pending.answered) return false;
+    const checkOverdue = (pending: PendingCommand): boolean => {
+      if (pending.isCompleted) return false;
       if (pending.deadline <= now) {
         count++;
         return true;
@@ -231,20 +231,20 @@ export class Proposals {
       next = Math.min(next, pending.deadline);
       return false;
     };
-    const late: PendingCommand[] = [];
-    const inTime: PendingCommand[] = [];
-    for (const pending of this.#waiting) (overdue(pending) ? late : inTime).push(pending);
-    this.#waiting = inTime;
+    const expired: PendingCommand[] = [];
+    const remaining: PendingCommand[] = [];
+    for (const pending of this.#waiting) (checkOverdue(pending) ? expired : remaining).push(pending);
+    this.#waiting = remaining;
     // An overload expires thousands at once, and a stack trace for each would delay heartbeats.
     const timeout = etcdErrors.timeout();
     const error = hasLeader ? timeout : etcdErrors.noLeader();
-    for (const pending of late) this.#answer(pending, { type: "error", revision, error });
+    for (const pending of expired) this.#complete(pending, { type: "error", revision, error });
     for (const batch of this.#inFlight.values()) {
       for (const pending of batch.commands) {
-        if (overdue(pending)) this.#answer(pending, { type: "error", revision, error: timeout });
+        if (checkOverdue(pending)) this.#complete(pending, { type: "error", revision, error: timeout });
       }
       // Nobody waits for it any more: it need not be sent, nor sent again. Its result, if it comes, is not missed.
-      if (batch.commands.every(({ answered, late }) => answered && late === null))
+      if (batch.commands.every(({ isCompleted, late }) => isCompleted && late === null))
         this.#inFlight.delete(batch.sequence);
     }
     this.#nextDeadline = next;
@@ -258,14 +258,14 @@ export class Proposals {
     this.#waiting = [];
     this.#inFlight.clear();
     for (const pending of waiting) {
-      this.#answer(pending, { type: "error", revision, error: etcdErrors.serverStopped() });
+      this.#complete(pending, { type: "error", revision, error: etcdErrors.serverStopped() });
     }
-    for (const pending of sent) this.#answer(pending, { type: "error", revision, error: etcdErrors.timeout() });
+    for (const pending of sent) this.#complete(pending, { type: "error", revision, error: etcdErrors.timeout() });
   }
 
-  #answer(pending: PendingCommand, result: CommandResult): void {
-    if (pending.answered) return;
-    pending.answered = true;
+  #complete(pending: PendingCommand, result: CommandResult): void {
+    if (pending.isCompleted) return;
+    pending.isCompleted = true;
     this.#count--;
     this.#bytes -= pending.command.length;
     pending.done(result);
@@ -275,12 +275,12 @@ export class Proposals {
 /**
  * The leader's side of forwarding: which batches of other members it has already put into the log in this epoch.
  */
-export class Forwards {
+export class ForwardDeduplicator {
   #epoch = 0;
   readonly #last = new Map<bigint, { boot: number; sequence: number }>();
 
   /** True once for each batch of the leader's own epoch, in the order of its sequence. */
-  take(leaderEpoch: number, from: bigint, boot: number, sequence: number): boolean {
+  accept(leaderEpoch: number, from: bigint, boot: number, sequence: number): boolean {
     if (leaderEpoch !== this.#epoch) {
       this.#epoch = leaderEpoch;
       this.#last.clear();

@@ -8,50 +8,57 @@ import { PendingMap } from "../../shared/collections/pending-map.ts";
 import type { Input, Refusal, Status } from "../consensus/engine.ts";
 import { FrameKind, type Transport } from "../peers/transport.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
-import { type BatchName, batchWeight, decodeForward, encodeBatch, type Forwarded, forwardHeader } from "./batch.ts";
+import {
+  type BatchId,
+  batchWeight,
+  decodeForward,
+  encodeBatch,
+  encodeForwardHeader,
+  type ForwardedBatch,
+} from "./batch.ts";
 import type { ProposeOptions } from "./interface.ts";
 import type { ReplicaOptions } from "./options.ts";
-import { Forwards, Proposals } from "./proposals.ts";
+import { ForwardDeduplicator, Proposals } from "./proposals.ts";
 import { decodeWatcherHint, WatcherHint } from "./watcher-hint.ts";
 
 /** After a refusal that time can mend (too many uncommitted bytes): wait for acknowledgements before trying again. */
-const PROPOSE_AGAIN_MS = 5;
+const PROPOSE_RETRY_MS = 5;
 
 interface QueuedForward {
   readonly type: "forwarded";
   readonly from: MemberId;
-  readonly forwarded: Forwarded;
+  readonly forwarded: ForwardedBatch;
   readonly order: number;
   readonly deadline: number;
 }
 
-type Asked = { readonly type: "own"; readonly sequence: number } | QueuedForward;
+type SubmittedBatch = { readonly type: "own"; readonly sequence: number } | QueuedForward;
 
-export interface IntakePorts {
+export interface ProposerPorts {
   readonly nextId: () => number;
   readonly watchers: () => number;
   readonly step: (input: Input) => void;
 }
 
-export class Intake {
+export class Proposer {
   readonly #self: MemberId;
   /** Drawn at each start. */
   readonly #boot: number;
   readonly #group: GroupId;
   readonly #transport: Transport;
-  readonly #ports: IntakePorts;
+  readonly #ports: ProposerPorts;
   readonly #proposals: Proposals;
   readonly #hint: WatcherHint;
-  readonly #forwards = new Forwards();
+  readonly #deduplicator = new ForwardDeduplicator();
   /** Taken from others, not in the log yet. Bounded, because each member limits what it forwards per call timeout. */
   #forwarded: QueuedForward[] = [];
   #nextOrder = 0;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #asked = new PendingMap<Asked>();
+  readonly #submitted = new PendingMap<SubmittedBatch>();
   #notBefore = 0;
 
-  constructor(options: ReplicaOptions, ports: IntakePorts) {
+  constructor(options: ReplicaOptions, ports: ProposerPorts) {
     this.#self = options.memberId;
     this.#clock = options.environment.clock;
     this.#timeoutMs = options.callTimeoutMs;
@@ -74,12 +81,12 @@ export class Intake {
   }
 
   /** A batch from another member: taken once, if it is meant for the epoch this member leads in. */
-  takeForward(from: MemberId, payload: Uint8Array, { role, epoch }: Status): void {
+  handleForward(from: MemberId, payload: Uint8Array, { role, epoch }: Status): void {
     const present = decodeWatcherHint(payload);
     if (present !== null) return this.#ports.step({ type: "watchers", peer: from, present });
     const forwarded = decodeForward(payload);
     if (forwarded === null || role !== "leader" || forwarded.epoch !== epoch) return;
-    if (!this.#forwards.take(epoch, from, forwarded.boot, forwarded.sequence)) return;
+    if (!this.#deduplicator.accept(epoch, from, forwarded.boot, forwarded.sequence)) return;
     const deadline = this.#clock.now() + this.#timeoutMs;
     this.#forwarded.push({ type: "forwarded", from, forwarded, order: this.#nextOrder++, deadline });
   }
@@ -101,7 +108,7 @@ export class Intake {
       // Heartbeat responses queue behind the forwarded batches.
       let left = allowance - (role === "leader" ? 0 : (this.#transport.link(leader)?.queuedBytes ?? 0));
       while (left > 0 && this.#proposals.hasWaiting) {
-        const batch = this.#proposals.takeBatch(epoch, (sequence, all) => encodeBatch(this.#name(sequence), all));
+        const batch = this.#proposals.takeBatch(epoch, (sequence, all) => encodeBatch(this.#batchId(sequence), all));
         if (batch !== null) left -= batchWeight(batch.bytes);
       }
     }
@@ -115,7 +122,7 @@ export class Intake {
         leader,
         this.#group,
         FrameKind.forward,
-        [forwardHeader(epoch, this.#name(sequence)), bytes],
+        [encodeForwardHeader(epoch, this.#batchId(sequence)), bytes],
         false,
       );
     });
@@ -123,32 +130,32 @@ export class Intake {
 
   /** The engine took a proposal. False: it was none of ours. */
   accepted(id: number): boolean {
-    return this.#asked.delete(id);
+    return this.#submitted.delete(id);
   }
 
   /** The engine did not take a proposal. False: it was none of ours. */
   refused(id: number, reason: Refusal, now: number): boolean {
-    const asked = this.#asked.get(id);
-    if (asked === undefined) return false;
-    this.#asked.delete(id);
-    this.#notBefore = now + PROPOSE_AGAIN_MS;
-    if (asked.type === "own") this.#proposals.withdraw(asked.sequence);
+    const submitted = this.#submitted.get(id);
+    if (submitted === undefined) return false;
+    this.#submitted.delete(id);
+    this.#notBefore = now + PROPOSE_RETRY_MS;
+    if (submitted.type === "own") this.#proposals.requeue(submitted.sequence);
     // Unless the epoch is over (then its member proposes it anew), a forwarded batch has to stay: a later one of the
     // same member must not overtake it.
     else if (reason !== "stale epoch" && reason !== "not leader") {
-      const later = this.#forwarded.findIndex(({ order }) => order > asked.order);
-      this.#forwarded.splice(later < 0 ? this.#forwarded.length : later, 0, asked);
+      const later = this.#forwarded.findIndex(({ order }) => order > submitted.order);
+      this.#forwarded.splice(later < 0 ? this.#forwarded.length : later, 0, submitted);
     }
     return true;
   }
 
   /** Whether a batch was proposed here, since the start. */
-  isOwn({ proposer, boot }: BatchName): boolean {
+  isOwn({ proposer, boot }: BatchId): boolean {
     return proposer === this.#self && boot === this.#boot;
   }
 
-  applied(name: BatchName, results: readonly CommandResult[]): void {
-    if (this.isOwn(name)) this.#proposals.applied(name.sequence, results);
+  applied(batchId: BatchId, results: readonly CommandResult[]): void {
+    if (this.isOwn(batchId)) this.#proposals.applied(batchId.sequence, results);
   }
 
   epochApplied(epoch: number): void {
@@ -180,13 +187,13 @@ export class Intake {
     this.#proposals.stop(revision);
   }
 
-  #propose(epoch: number, data: Uint8Array, asked: Asked): void {
+  #propose(epoch: number, data: Uint8Array, submitted: SubmittedBatch): void {
     const id = this.#ports.nextId();
-    this.#asked.set(id, asked);
+    this.#submitted.set(id, submitted);
     this.#ports.step({ type: "propose", id, epoch, data });
   }
 
-  #name(sequence: number): BatchName {
+  #batchId(sequence: number): BatchId {
     return { proposer: this.#self, boot: this.#boot, sequence };
   }
 }

@@ -5,9 +5,9 @@ import { Reads } from "./reads.ts";
 function reads(): { all: Reads; add: (deadline?: number) => string[] } {
   const all = new Reads();
   const add = (deadline = 10_000): string[] => {
-    const answers: string[] = [];
-    all.add((error) => answers.push(error?.message ?? "ok"), deadline);
-    return answers;
+    const results: string[] = [];
+    all.add((error) => results.push(error?.message ?? "ok"), deadline);
+    return results;
   };
   return { all, add };
 }
@@ -15,9 +15,9 @@ function reads(): { all: Reads; add: (deadline?: number) => string[] } {
 test("reads of one turn share a question and wait until its index is applied", () => {
   const { all, add } = reads();
   const [a, b] = [add(), add()];
-  assert.equal(all.due(0), true);
-  all.ask(1, 0);
-  assert.equal(all.due(0), false);
+  assert.equal(all.isDue(0), true);
+  all.startRequest(1, 0);
+  assert.equal(all.isDue(0), false);
   all.indexed(1, 5, 3);
   all.applied(4);
   assert.deepEqual([a, b], [[], []]);
@@ -29,7 +29,7 @@ test("reads of one turn share a question and wait until its index is applied", (
 test("an index that is applied already is answered at once", () => {
   const { all, add } = reads();
   const a = add();
-  all.ask(1, 0);
+  all.startRequest(1, 0);
   all.indexed(1, 5, 5);
   assert.deepEqual(a, ["ok"]);
 });
@@ -37,27 +37,27 @@ test("an index that is applied already is answered at once", () => {
 test("a refused question is asked again a little later, or at once when the status changed", () => {
   const { all, add } = reads();
   add();
-  all.ask(1, 100);
+  all.startRequest(1, 100);
   assert.equal(all.refused(1, 100), true);
-  assert.equal(all.due(101), false);
-  assert.equal(all.due(120), true);
-  all.ask(2, 120);
+  assert.equal(all.isDue(101), false);
+  assert.equal(all.isDue(120), true);
+  all.startRequest(2, 120);
   all.refused(2, 120);
   all.retryNow();
-  assert.equal(all.due(121), true);
+  assert.equal(all.isDue(121), true);
 });
 
 test("a question without an answer is asked again, and whichever answer comes first counts, once", () => {
   const { all, add } = reads();
   const a = add();
-  all.ask(1, 0);
+  all.startRequest(1, 0);
   all.expire(299);
-  assert.equal(all.due(299), false);
+  assert.equal(all.isDue(299), false);
   all.expire(300);
-  assert.equal(all.due(300), true);
-  all.ask(2, 300);
+  assert.equal(all.isDue(300), true);
+  all.startRequest(2, 300);
   const b = add();
-  all.ask(3, 301);
+  all.startRequest(3, 301);
   all.indexed(1, 5, 9);
   assert.deepEqual([a, b], [["ok"], []]);
   all.indexed(2, 9, 9);
@@ -69,29 +69,29 @@ test("a question without an answer is asked again, and whichever answer comes fi
 test("an answer that comes before the question is repeated spares the repetition", () => {
   const { all, add } = reads();
   const a = add();
-  all.ask(1, 0);
+  all.startRequest(1, 0);
   all.expire(300);
   all.indexed(1, 5, 9);
   assert.deepEqual(a, ["ok"]);
-  assert.equal(all.due(300), false);
+  assert.equal(all.isDue(300), false);
 });
 
 test("a question that was repeated is given back once, and forgotten with its waiters", () => {
   const { all, add } = reads();
   const a = add(900);
-  all.ask(1, 0);
+  all.startRequest(1, 0);
   all.expire(300);
-  all.ask(2, 300);
+  all.startRequest(2, 300);
   assert.equal(all.refused(1, 400), true);
-  assert.equal(all.due(500), false);
+  assert.equal(all.isDue(500), false);
   all.expire(600);
-  all.ask(3, 600);
+  all.startRequest(3, 600);
   all.expire(900);
   assert.deepEqual(a, ["etcdserver: request timed out"]);
   all.expire(901);
   assert.equal(all.waiting, false);
   const b = add();
-  all.ask(4, 1000);
+  all.startRequest(4, 1000);
   all.expire(1300);
   all.stop();
   assert.deepEqual([a, b], [["etcdserver: request timed out"], ["etcdserver: server stopped"]]);
@@ -100,9 +100,9 @@ test("a question that was repeated is given back once, and forgotten with its wa
 test("later answers with smaller indexes are kept in order", () => {
   const { all, add } = reads();
   const a = add();
-  all.ask(1, 0);
+  all.startRequest(1, 0);
   const b = add();
-  all.ask(2, 0);
+  all.startRequest(2, 0);
   all.indexed(2, 9, 0);
   all.indexed(1, 5, 0);
   all.applied(5);
@@ -114,7 +114,7 @@ test("later answers with smaller indexes are kept in order", () => {
 test("deadlines hold in every stage", () => {
   const { all, add } = reads();
   const indexed = add(100);
-  all.ask(1, 0);
+  all.startRequest(1, 0);
   all.indexed(1, 5, 0);
   const fresh = add(100);
   const later = add(200);

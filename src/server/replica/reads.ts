@@ -15,51 +15,51 @@ interface Waiter {
   isServed: boolean;
 }
 
-interface Question {
+interface ReadIndexRequest {
   readonly waiters: readonly Waiter[];
-  readonly askedAt: number;
+  readonly sentAt: number;
   /** Another one is on behalf of the same waiters, or will be. */
-  isRepeated: boolean;
+  isRetried: boolean;
 }
 
 /** Ask again when the engine has not answered for this long: the question or its answer may be lost. */
-const ASK_AGAIN_MS = 300;
+const RETRY_INTERVAL_MS = 300;
 /** After a refusal, give the cluster this long to find a leader. */
-const AFTER_REFUSAL_MS = 20;
+const REFUSAL_BACKOFF_MS = 20;
 
 export class Reads {
   /** Not asked yet. */
-  #fresh: Waiter[] = [];
-  readonly #asked = new PendingMap<Question>();
+  #queued: Waiter[] = [];
+  readonly #inFlight = new PendingMap<ReadIndexRequest>();
   /** Have an index that is not applied yet; in order of index. */
   #indexed: { index: number; waiters: readonly Waiter[] }[] = [];
   #notBefore = 0;
 
   get waiting(): boolean {
-    return this.#fresh.length > 0 || this.#asked.size > 0 || this.#indexed.length > 0;
+    return this.#queued.length > 0 || this.#inFlight.size > 0 || this.#indexed.length > 0;
   }
 
   add(done: (error: QuorateError | null) => void, deadline: number): void {
-    this.#fresh.push({ done, deadline, isServed: false });
+    this.#queued.push({ done, deadline, isServed: false });
   }
 
   /** True if the engine should be asked now; then `ask` names the question. */
-  due(now: number): boolean {
-    return this.#fresh.length > 0 && now >= this.#notBefore;
+  isDue(now: number): boolean {
+    return this.#queued.length > 0 && now >= this.#notBefore;
   }
 
-  ask(id: number, now: number): void {
-    this.#asked.set(id, { waiters: this.#fresh, askedAt: now, isRepeated: false });
-    this.#fresh = [];
+  startRequest(id: number, now: number): void {
+    this.#inFlight.set(id, { waiters: this.#queued, sentAt: now, isRetried: false });
+    this.#queued = [];
   }
 
   refused(id: number, now: number): boolean {
-    const question = this.#asked.get(id);
-    if (question === undefined) return false;
-    this.#asked.delete(id);
-    if (question.isRepeated) return true;
-    this.#fresh = [...unserved(question), ...this.#fresh];
-    this.#notBefore = now + AFTER_REFUSAL_MS;
+    const request = this.#inFlight.get(id);
+    if (request === undefined) return false;
+    this.#inFlight.delete(id);
+    if (request.isRetried) return true;
+    this.#queued = [...unserved(request), ...this.#queued];
+    this.#notBefore = now + REFUSAL_BACKOFF_MS;
     return true;
   }
 
@@ -70,19 +70,19 @@ export class Reads {
 
   /** The engine's answer. */
   indexed(id: number, index: number, applied: number): void {
-    const question = this.#asked.get(id);
-    if (question === undefined) return;
-    this.#asked.delete(id);
-    const waiters = unserved(question);
+    const request = this.#inFlight.get(id);
+    if (request === undefined) return;
+    this.#inFlight.delete(id);
+    const waiters = unserved(request);
     for (const waiter of waiters) waiter.isServed = true;
-    if (question.isRepeated) this.#fresh = this.#fresh.filter(({ isServed }) => !isServed);
+    if (request.isRetried) this.#queued = this.#queued.filter(({ isServed }) => !isServed);
     if (index <= applied) {
       for (const waiter of waiters) waiter.done(null);
       return;
     }
-    let at = this.#indexed.length;
-    while (at > 0 && (this.#indexed[at - 1]?.index ?? 0) > index) at--;
-    this.#indexed.splice(at, 0, { index, waiters });
+    let position = this.#indexed.length;
+    while (position > 0 && (this.#indexed[position - 1]?.index ?? 0) > index) position--;
+    this.#indexed.splice(position, 0, { index, waiters });
   }
 
   applied(index: number): void {
@@ -94,51 +94,51 @@ export class Reads {
 
   /** Asks anew what got no answer, answers what is overdue, and returns how many reads that were. */
   expire(now: number): number {
-    for (const [id, question] of this.#asked) {
-      if (now - question.askedAt < ASK_AGAIN_MS) continue;
-      const waiters = unserved(question);
-      if (waiters.length === 0) this.#asked.delete(id);
-      else if (!question.isRepeated) this.#fresh = [...waiters, ...this.#fresh];
-      question.isRepeated = true;
+    for (const [id, request] of this.#inFlight) {
+      if (now - request.sentAt < RETRY_INTERVAL_MS) continue;
+      const waiters = unserved(request);
+      if (waiters.length === 0) this.#inFlight.delete(id);
+      else if (!request.isRetried) this.#queued = [...waiters, ...this.#queued];
+      request.isRetried = true;
     }
     let overdue = 0;
-    const kept = <T extends readonly Waiter[]>(waiters: T): T | Waiter[] => {
-      const left = inTime(waiters, now);
+    const dropExpired = <T extends readonly Waiter[]>(waiters: T): T | Waiter[] => {
+      const left = expireWaiters(waiters, now);
       overdue += waiters.length - left.length;
       return left;
     };
-    this.#fresh = kept(this.#fresh);
-    for (const group of this.#indexed) group.waiters = kept(group.waiters);
+    this.#queued = dropExpired(this.#queued);
+    for (const group of this.#indexed) group.waiters = dropExpired(group.waiters);
     return overdue;
   }
 
   stop(): void {
     const all = new Set([
-      ...this.#fresh,
-      ...[...this.#asked.values()].flatMap(unserved),
+      ...this.#queued,
+      ...[...this.#inFlight.values()].flatMap(unserved),
       ...this.#indexed.flatMap((group) => group.waiters),
     ]);
-    this.#fresh = [];
-    this.#asked.clear();
+    this.#queued = [];
+    this.#inFlight.clear();
     this.#indexed = [];
     for (const waiter of all) waiter.done(etcdErrors.serverStopped());
   }
 }
 
-function unserved({ waiters }: Question): readonly Waiter[] {
+function unserved({ waiters }: ReadIndexRequest): readonly Waiter[] {
   return waiters.some(({ isServed }) => isServed) ? waiters.filter(({ isServed }) => !isServed) : waiters;
 }
 
-function inTime<T extends readonly Waiter[]>(waiters: T, now: number): T | Waiter[] {
+function expireWaiters<T extends readonly Waiter[]>(waiters: T, now: number): T | Waiter[] {
   if (waiters.every((waiter) => waiter.deadline > now)) return waiters;
-  const kept: Waiter[] = [];
+  const remaining: Waiter[] = [];
   for (const waiter of waiters) {
     if (waiter.deadline > now) {
-      kept.push(waiter);
+      remaining.push(waiter);
     } else {
       waiter.isServed = true;
       waiter.done(etcdErrors.timeout());
     }
   }
-  return kept;
+  return remaining;
 }

@@ -12,12 +12,12 @@ const plan = (): Reconfiguration => ({
 test("at a stop a change that was proposed is of unknown outcome, one that waits did not happen", () => {
   const proposed: number[] = [];
   const reconfigurations = new Reconfigurations((input) => "id" in input && proposed.push(input.id));
-  const answers: (string | undefined)[] = [];
-  const done = (error: QuorateError | null): void => void answers.push(error?.code);
+  const errorCodes: (string | undefined)[] = [];
+  const done = (error: QuorateError | null): void => void errorCodes.push(error?.code);
   reconfigurations.add(plan, done, 1_000);
   reconfigurations.add(plan, done, 1_000);
   reconfigurations.run(0, () => 7, 0);
   assert.deepEqual(proposed, [7]);
   reconfigurations.stop();
-  assert.deepEqual(answers, ["TIMEOUT", "SERVER_STOPPED"]);
+  assert.deepEqual(errorCodes, ["TIMEOUT", "SERVER_STOPPED"]);
 });

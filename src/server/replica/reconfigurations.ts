@@ -16,7 +16,7 @@ export interface Reconfiguration {
   readonly isFinalOnDisk: boolean;
 }
 
-interface Waiting {
+interface PendingChange {
   readonly plan: () => Reconfiguration;
   /** Of the last proposal. */
   context: Uint8Array;
@@ -29,10 +29,10 @@ interface Waiting {
   id: number;
 }
 
-const TRY_AGAIN_MS = 20;
+const RETRY_DELAY_MS = 20;
 
 export class Reconfigurations {
-  #queue: Waiting[] = [];
+  #queue: PendingChange[] = [];
   #notBefore = 0;
   readonly #step: (input: Input) => void;
 
@@ -50,9 +50,9 @@ export class Reconfigurations {
     if (this.#queue.length === 0) return;
     const certain = this.#queue.find(({ isFinalOnDisk, index }) => isFinalOnDisk && index > 0 && index <= durableIndex);
     if (certain !== undefined) this.#finish(certain, null);
-    const overdue = this.#queue.filter((waiting) => waiting.deadline <= now);
-    if (overdue.length > 0) this.#queue = this.#queue.filter((waiting) => waiting.deadline > now);
-    for (const waiting of overdue) waiting.done(etcdErrors.timeout());
+    const overdue = this.#queue.filter((pending) => pending.deadline <= now);
+    if (overdue.length > 0) this.#queue = this.#queue.filter((pending) => pending.deadline > now);
+    for (const pending of overdue) pending.done(etcdErrors.timeout());
     const first = this.#queue[0];
     if (first === undefined || first.id !== 0 || now < this.#notBefore) return;
     try {
@@ -69,25 +69,25 @@ export class Reconfigurations {
 
   /** The engine gave a change this place in its log. */
   accepted(id: number, index: number): void {
-    const waiting = this.#queue.find((one) => one.id === id);
-    if (waiting !== undefined) waiting.index = index;
+    const pending = this.#queue.find((candidate) => candidate.id === id);
+    if (pending !== undefined) pending.index = index;
   }
 
   refused(id: number, reason: Refusal, detail: string, now: number): void {
-    const waiting = this.#queue.find((one) => one.id === id);
-    if (waiting === undefined) return;
+    const pending = this.#queue.find((candidate) => candidate.id === id);
+    if (pending === undefined) return;
     if (reason === "change in progress" || reason === "not settled" || reason === "transferring leadership") {
-      waiting.id = 0;
-      this.#notBefore = now + TRY_AGAIN_MS;
+      pending.id = 0;
+      this.#notBefore = now + RETRY_DELAY_MS;
       return;
     }
-    this.#finish(waiting, refusalError(reason, detail));
+    this.#finish(pending, refusalError(reason, detail));
   }
 
   /** The entry with this context was applied. */
   applied(context: Uint8Array): void {
-    const waiting = this.#queue.find((one) => one.id !== 0 && isEqual(one.context, context));
-    if (waiting !== undefined) this.#finish(waiting, null);
+    const pending = this.#queue.find((candidate) => candidate.id !== 0 && isEqual(candidate.context, context));
+    if (pending !== undefined) this.#finish(pending, null);
   }
 
   /** One that was proposed may be committed by others yet: nobody here will know. */
@@ -97,9 +97,9 @@ export class Reconfigurations {
     for (const { id, done } of all) done(id === 0 ? etcdErrors.serverStopped() : etcdErrors.timeout());
   }
 
-  #finish(waiting: Waiting, error: QuorateError | null): void {
-    this.#queue = this.#queue.filter((one) => one !== waiting);
-    waiting.done(error);
+  #finish(pending: PendingChange, error: QuorateError | null): void {
+    this.#queue = this.#queue.filter((candidate) => candidate !== pending);
+    pending.done(error);
   }
 }
 
@@ -120,5 +120,5 @@ function refusalError(reason: Refusal, detail: string): QuorateError {
 }
 
 function isEqual(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, at) => byte === b[at]);
+  return a.length === b.length && a.every((byte, index) => byte === b[index]);
 }

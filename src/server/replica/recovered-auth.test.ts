@@ -3,12 +3,12 @@ import { test } from "node:test";
 import { EntryKind } from "../consensus/engine.ts";
 import { Auth } from "../state-machine/auth/auth.ts";
 import { type AuthChange, AuthOperation as Op } from "../state-machine/auth/change.ts";
-import { ownCommand } from "../state-machine/command.ts";
+import { clusterCommand } from "../state-machine/command.ts";
 import { encodeBatch } from "./batch.ts";
 import { RecoveredAuth } from "./recovered-auth.ts";
 import { put, TestCluster } from "./testing/replica-cluster.ts";
 
-const enabling: readonly AuthChange[] = [
+const enableAuthChanges: readonly AuthChange[] = [
   { operation: Op.userAdd, user: "root", secret: "x" },
   { operation: Op.roleAdd, role: "root" },
   { operation: Op.userGrantRole, user: "root", role: "root" },
@@ -17,9 +17,9 @@ const enabling: readonly AuthChange[] = [
 
 test("the recovered auth revision continues from the snapshot's", () => {
   const snapshot = new Auth();
-  for (const change of enabling) snapshot.apply(change);
+  for (const change of enableAuthChanges) snapshot.apply(change);
   for (const secret of ["y", "z"]) snapshot.apply({ operation: Op.userChangePassword, user: "root", secret });
-  const command = ownCommand({ type: "auth", change: { operation: Op.roleAdd, role: "more" } });
+  const command = clusterCommand({ type: "auth", change: { operation: Op.roleAdd, role: "more" } });
   const data = encodeBatch({ proposer: 1n, boot: 1, sequence: 1 }, [command]);
   const { auth } = new RecoveredAuth(snapshot, [{ epoch: 1, index: 9, kind: EntryKind.command, data }]);
   assert.equal(auth?.revision, snapshot.revision + 1);
@@ -27,23 +27,27 @@ test("the recovered auth revision continues from the snapshot's", () => {
 
 for (const snapshotEntries of [3, 10_000]) {
   test(`a member that starts cut off knows who may do what (a snapshot each ${snapshotEntries} entries)`, async () => {
-    const cluster = await TestCluster.found([1n, 2n, 3n], { snapshotEntries, catchUpEntries: 0 });
+    const cluster = await TestCluster.bootstrap([1n, 2n, 3n], { snapshotEntries, catchUpEntries: 0 });
     const leader = await cluster.leader();
     await cluster.run(leader, put("a", "1"));
-    for (const change of enabling) assert.equal((await cluster.run(leader, { type: "auth", change })).type, "done");
+    for (const change of enableAuthChanges)
+      assert.equal((await cluster.run(leader, { type: "auth", change })).type, "done");
     // Nobody has said for whom it is: it has no effect, there or here.
     const refused = await cluster.run(leader, { type: "auth", change: { operation: Op.disable } });
     assert.equal(refused.type, "error");
     for (const id of cluster.members.keys()) cluster.crash(id);
 
     await cluster.start(leader);
-    const alone = cluster.replica(leader);
-    assert.equal(alone.keyspace.auth.isEnabled, false, "its state has caught up already: this test shows nothing");
-    assert.deepEqual([alone.auth.isEnabled, alone.auth.secret, alone.auth.isRoot("root")], [true, "s", true]);
+    const restarted = cluster.replica(leader);
+    assert.equal(restarted.keyspace.auth.isEnabled, false, "its state has caught up already: this test shows nothing");
+    assert.deepEqual(
+      [restarted.auth.isEnabled, restarted.auth.secret, restarted.auth.isRoot("root")],
+      [true, "s", true],
+    );
 
     for (const id of cluster.members.keys()) if (id !== leader) await cluster.start(id);
     await cluster.leader();
     await cluster.read(leader, "a");
-    assert.equal(alone.auth, alone.keyspace.auth);
+    assert.equal(restarted.auth, restarted.keyspace.auth);
   });
 }

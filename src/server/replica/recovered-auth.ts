@@ -1,7 +1,7 @@
 /** Who may do what as far as the disk of a member knows, before its state machine has caught up with it. */
 import { type Entry, EntryKind, type Position } from "../consensus/engine.ts";
 import type { Auth, AuthRegistry } from "../state-machine/auth/auth.ts";
-import { CommandKind, kindOf, ownCommand } from "../state-machine/command.ts";
+import { CommandKind, clusterCommand, kindOf } from "../state-machine/command.ts";
 import { Keyspace } from "../state-machine/keyspace.ts";
 import { decodeBatch } from "./batch.ts";
 
@@ -13,11 +13,11 @@ export class RecoveredAuth {
   /** Null: the keyspace has all of it. */
   #auth: AuthRegistry | null = null;
   /** Of the last change. */
-  #at: Position = { epoch: 0, index: 0 };
+  #lastChange: Position = { epoch: 0, index: 0 };
 
   constructor(snapshot: AuthRegistry, entries: readonly Entry[]) {
     const users = new Keyspace();
-    for (const change of snapshot.changes()) users.apply(ownCommand({ type: "auth", change }));
+    for (const change of snapshot.changes()) users.apply(clusterCommand({ type: "auth", change }));
     // The snapshot's changes are fewer than those that led to it. A lower revision would make old JWTs current again.
     (users.auth as Auth).revision = snapshot.revision;
     for (const entry of entries) {
@@ -26,7 +26,7 @@ export class RecoveredAuth {
         if (kindOf(command) !== CommandKind.auth) continue;
         users.apply(command);
         this.#auth = users.auth;
-        this.#at = entry;
+        this.#lastChange = entry;
       }
     }
   }
@@ -39,6 +39,6 @@ export class RecoveredAuth {
   /** The state machine stands here. */
   applied({ epoch, index }: Position): void {
     // Behind an entry of a later leader comes nothing that was on this disk alone.
-    if (index >= this.#at.index || epoch > this.#at.epoch) this.#auth = null;
+    if (index >= this.#lastChange.index || epoch > this.#lastChange.epoch) this.#auth = null;
   }
 }

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Status } from "../consensus/engine.ts";
 import { FrameKind } from "../peers/transport.ts";
-import { confirmsLeadership, endorsedEpoch } from "./follower-confirmation.ts";
+import { confirmableEpoch, confirmsLeadership } from "./follower-confirmation.ts";
 import { TestCluster } from "./testing/replica-cluster.ts";
 
 /** Leases 10 to 12, whose TTL equals their ID. */
 async function withLeases() {
-  const cluster = await TestCluster.found([1n, 2n, 3n]);
+  const cluster = await TestCluster.bootstrap([1n, 2n, 3n]);
   const leader = await cluster.leader();
   const follower = leader === 1n ? 2n : 1n;
   for (const ttl of [10, 11, 12]) await cluster.run(follower, { type: "leaseGrant", id: BigInt(ttl), ttl });
@@ -49,7 +49,7 @@ test("only a trusted voter of the same epoch confirms a leader that it forms a q
     { peers: new Map([...peers].map(([id, peer]) => [id, { ...peer, untrusted: true }])) },
   ];
   assert.deepEqual(doubts.filter(confirms), []);
-  assert.equal(endorsedEpoch({ ...cluster.replica(follower).status().engine, untrusted: true }), 0);
+  assert.equal(confirmableEpoch({ ...cluster.replica(follower).status().engine, untrusted: true }), 0);
 });
 
 test("thousands of the longest IDs are split to fit the request limit", async () => {

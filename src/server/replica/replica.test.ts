@@ -6,14 +6,14 @@ import { put, TestCluster } from "./testing/replica-cluster.ts";
 
 const THREE = [1n, 2n, 3n];
 
-async function three(options = {}): Promise<{ cluster: TestCluster; leader: bigint; followers: bigint[] }> {
-  const cluster = await TestCluster.found(THREE, options);
+async function startThreeMembers(options = {}): Promise<{ cluster: TestCluster; leader: bigint; followers: bigint[] }> {
+  const cluster = await TestCluster.bootstrap(THREE, options);
   const leader = await cluster.leader();
   return { cluster, leader, followers: THREE.filter((id) => id !== leader) };
 }
 
 test("a write through any member is read by a linearizable read through any other", async () => {
-  const { cluster } = await three();
+  const { cluster } = await startThreeMembers();
   for (const writer of THREE) {
     const result = await cluster.run(writer, put(`k${writer}`, `v${writer}`));
     assert.equal(result.type, "put");
@@ -22,51 +22,51 @@ test("a write through any member is read by a linearizable read through any othe
 });
 
 test("linearizable reads are answered between continents, too", async () => {
-  const { cluster } = await three();
+  const { cluster } = await startThreeMembers();
   cluster.network.delayMs = 160;
   await cluster.timeline.run(2_000, () => false);
   const leader = await cluster.leader();
   await cluster.run(leader, put("a", "1"));
   for (const reader of THREE) {
-    const asked = cluster.clock.now();
+    const startedAt = cluster.clock.now();
     assert.equal(await cluster.read(reader, "a"), "1");
-    assert.ok(cluster.clock.now() - asked < 1_000);
+    assert.ok(cluster.clock.now() - startedAt < 1_000);
   }
 });
 
 test("a cluster of one works alone", async () => {
-  const cluster = await TestCluster.found([7n]);
+  const cluster = await TestCluster.bootstrap([7n]);
   await cluster.leader();
   assert.equal((await cluster.run(7n, put("a", "1"))).type, "put");
   assert.equal(await cluster.read(7n, "a"), "1");
 });
 
 test("commands of one turn travel as one entry", async () => {
-  const { cluster, leader } = await three();
+  const { cluster, leader } = await startThreeMembers();
   const before = cluster.replica(leader).status().engine.lastIndex;
-  const answers = Array.from({ length: 100 }, (_, i) => cluster.propose(leader, put(`k${i}`, "v")));
-  await cluster.timeline.run(5_000, () => answers.every((one) => one.length > 0));
+  const results = Array.from({ length: 100 }, (_, i) => cluster.propose(leader, put(`k${i}`, "v")));
+  await cluster.timeline.run(5_000, () => results.every((result) => result.length > 0));
   assert.equal(cluster.replica(leader).status().engine.lastIndex, before + 1);
   assert.deepEqual(
-    answers.map(([one]) => one?.revision),
-    answers.map((_, i) => i + 2),
+    results.map(([result]) => result?.revision),
+    results.map((_, i) => i + 2),
   );
 });
 
 test("when the leader dies, a write that waits is answered by its successor, applied exactly once", async () => {
-  const { cluster, leader, followers } = await three();
+  const { cluster, leader, followers } = await startThreeMembers();
   const [follower] = followers;
   assert(follower !== undefined);
   await cluster.run(follower, put("a", "0"));
   // Forwarded to a leader that dies before it can answer: in its log, on nobody's, or on a follower's.
-  for (const wait of [0, 1, 2, 3, 4]) {
+  for (const waitMs of [0, 1, 2, 3, 4]) {
     const current = await cluster.leader();
-    const asker = THREE.find((id) => id !== current) ?? 0n;
-    const answers = cluster.propose(asker, put("a", `${wait}`));
-    await cluster.timeline.run(wait);
+    const proposer = THREE.find((id) => id !== current) ?? 0n;
+    const results = cluster.propose(proposer, put("a", `${waitMs}`));
+    await cluster.timeline.run(waitMs);
     cluster.crash(current);
-    await cluster.timeline.run(20_000, () => answers.length > 0);
-    assert.equal(answers[0]?.type, "put", JSON.stringify(answers[0]));
+    await cluster.timeline.run(20_000, () => results.length > 0);
+    assert.equal(results[0]?.type, "put", JSON.stringify(results[0]));
     await cluster.start(current);
     await cluster.leader();
   }
@@ -76,7 +76,7 @@ test("when the leader dies, a write that waits is answered by its successor, app
 });
 
 test("a minority refuses writes and linearizable reads, and takes up again when healed", async () => {
-  const { cluster, leader, followers } = await three();
+  const { cluster, leader, followers } = await startThreeMembers();
   await cluster.run(leader, put("a", "old"));
   cluster.network.isolate(leader);
   const lost = cluster.propose(leader, put("a", "lost"));
@@ -91,7 +91,7 @@ test("a minority refuses writes and linearizable reads, and takes up again when 
 });
 
 test("acknowledged writes survive the crash of all members at once", async () => {
-  const { cluster, leader } = await three();
+  const { cluster, leader } = await startThreeMembers();
   for (let i = 0; i < 20; i++) await cluster.run(leader, put(`k${i}`, `v${i}`));
   for (const id of THREE) cluster.crash(id);
   for (const id of THREE) await cluster.start(id);
@@ -100,7 +100,7 @@ test("acknowledged writes survive the crash of all members at once", async () =>
 });
 
 test("a member starts from its snapshot and the log behind it", async () => {
-  const { cluster, leader } = await three({ snapshotEntries: 10, catchUpEntries: 0 });
+  const { cluster, leader } = await startThreeMembers({ snapshotEntries: 10, catchUpEntries: 0 });
   for (let i = 0; i < 35; i++) await cluster.run(leader, put(`k${i}`, `v${i}`));
   const { disk } = cluster.member(leader);
   assert((disk.snapshot?.meta.index ?? 0) >= 20, "no snapshot was taken");
@@ -112,65 +112,65 @@ test("a member starts from its snapshot and the log behind it", async () => {
 });
 
 test("a member that missed too much gets a snapshot in chunks while writes go on", async () => {
-  const { cluster, leader, followers } = await three({ snapshotEntries: 10, catchUpEntries: 2 });
-  const [late] = followers;
-  assert(late !== undefined);
-  cluster.crash(late);
+  const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 10, catchUpEntries: 2 });
+  const [lagging] = followers;
+  assert(lagging !== undefined);
+  cluster.crash(lagging);
   const big = "x".repeat(300_000);
   for (let i = 0; i < 30; i++) await cluster.run(leader, put(`k${i}`, `${i}${big}`));
-  await cluster.start(late);
+  await cluster.start(lagging);
   for (let i = 30; i < 40; i++) await cluster.run(leader, put(`k${i}`, `${i}${big}`));
-  assert.equal(await cluster.read(late, "k39"), `39${big}`);
-  assert.equal(await cluster.read(late, "k0"), `0${big}`);
-  assert(cluster.replica(late).counters.snapshotsInstalled >= 1);
-  const chunks = cluster.network.frames.filter(({ kind, to }) => kind === FrameKind.snapshotChunk && to === late);
+  assert.equal(await cluster.read(lagging, "k39"), `39${big}`);
+  assert.equal(await cluster.read(lagging, "k0"), `0${big}`);
+  assert(cluster.replica(lagging).counters.snapshotsInstalled >= 1);
+  const chunks = cluster.network.frames.filter(({ kind, to }) => kind === FrameKind.snapshotChunk && to === lagging);
   assert(chunks.length > 10, `${chunks.length} chunks`);
 });
 
 test("a member arrives though the next snapshots are taken before it has the first", async () => {
-  const { cluster, leader, followers } = await three({ snapshotEntries: 20, catchUpEntries: 5 });
-  const [late] = followers;
-  assert(late !== undefined);
-  cluster.crash(late);
+  const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 20, catchUpEntries: 5 });
+  const [lagging] = followers;
+  assert(lagging !== undefined);
+  cluster.crash(lagging);
   for (let i = 0; i < 30; i++) await cluster.run(leader, put(`k${i % 10}`, "x".repeat(500_000)));
   cluster.network.delayMs = 50;
-  await cluster.start(late);
+  await cluster.start(lagging);
   for (let i = 0; i < 400; i++) {
     cluster.propose(leader, put("a", `${i}`));
     await cluster.timeline.run(2);
   }
-  const { applied } = cluster.replica(late).status().engine;
+  const { applied } = cluster.replica(lagging).status().engine;
   const { commit } = cluster.replica(leader).status().engine;
   assert(applied > commit - 100, `${applied} of ${commit} entries`);
 });
 
 test("a member without room for a snapshot is not sent it over and over", async () => {
-  const { cluster, leader, followers } = await three({ snapshotEntries: 10, catchUpEntries: 2 });
-  const [late] = followers;
-  assert(late !== undefined);
-  cluster.crash(late);
+  const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 10, catchUpEntries: 2 });
+  const [lagging] = followers;
+  assert(lagging !== undefined);
+  cluster.crash(lagging);
   for (let i = 0; i < 30; i++) await cluster.run(leader, put("a", `${i}`));
-  await cluster.start(late);
-  const { storage } = cluster.member(late);
+  await cluster.start(lagging);
+  const { storage } = cluster.member(lagging);
   const begin = storage.beginSnapshot.bind(storage);
   let isFull = true;
-  let tries = 0;
+  let attempts = 0;
   storage.beginSnapshot = async (meta) => {
-    tries++;
+    attempts++;
     if (isFull) throw new Error("no room");
     return await begin(meta);
   };
   await cluster.timeline.run(25_000);
-  assert(tries > 1 && tries < 5, `${tries} tries`);
+  assert(attempts > 1 && attempts < 5, `${attempts} tries`);
   isFull = false;
-  assert.equal(await cluster.read(late, "a"), "29");
+  assert.equal(await cluster.read(lagging, "a"), "29");
 });
 
 test("a leader whose snapshot is damaged takes another for who needs it", async () => {
-  const { cluster, leader, followers } = await three({ snapshotEntries: 20, catchUpEntries: 2 });
-  const [late] = followers;
-  assert(late !== undefined);
-  cluster.crash(late);
+  const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 20, catchUpEntries: 2 });
+  const [lagging] = followers;
+  assert(lagging !== undefined);
+  cluster.crash(lagging);
   for (let i = 0; i < 30; i++) await cluster.run(leader, put("a", `${i}`));
   const { storage } = cluster.member(leader);
   const open = storage.openSnapshot.bind(storage);
@@ -180,14 +180,14 @@ test("a leader whose snapshot is damaged takes another for who needs it", async 
     if (reader === null || reader.meta.index !== damaged) return reader;
     return { ...reader, read: () => Promise.reject(new Error("the snapshot is damaged")) };
   };
-  await cluster.start(late);
+  await cluster.start(lagging);
   await cluster.timeline.run(1_000);
   await cluster.run(leader, put("a", "last"));
-  assert.equal(await caughtUp(cluster, late, "a"), "last");
+  assert.equal(await readWithRetries(cluster, lagging, "a"), "last");
 });
 
 /** A key as a member has it once it can answer reads. */
-async function caughtUp(cluster: TestCluster, id: bigint, key: string): Promise<string | undefined> {
+async function readWithRetries(cluster: TestCluster, id: bigint, key: string): Promise<string | undefined> {
   for (let i = 0; i < 5; i++) {
     try {
       return await cluster.read(id, key);
@@ -199,25 +199,25 @@ async function caughtUp(cluster: TestCluster, id: bigint, key: string): Promise<
 }
 
 test("a snapshot's transfer goes on where the link broke", async () => {
-  const { cluster, leader, followers } = await three({ snapshotEntries: 10, catchUpEntries: 2 });
-  const [late] = followers;
-  assert(late !== undefined);
-  cluster.crash(late);
+  const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 10, catchUpEntries: 2 });
+  const [lagging] = followers;
+  assert(lagging !== undefined);
+  cluster.crash(lagging);
   const big = "x".repeat(1_000_000);
   for (let i = 0; i < 30; i++) await cluster.run(leader, put(`k${i}`, `${i}${big}`));
-  await cluster.start(late);
+  await cluster.start(lagging);
   const chunks = (): number => cluster.network.frames.filter(({ kind }) => kind === FrameKind.snapshotChunk).length;
   await cluster.timeline.run(20_000, () => chunks() > 30);
-  cluster.network.isolate(late);
+  cluster.network.isolate(lagging);
   await cluster.timeline.run(500);
   cluster.network.heal();
-  assert.equal(await cluster.read(late, "k29"), `29${big}`);
+  assert.equal(await cluster.read(lagging, "k29"), `29${big}`);
   const all = Math.ceil((30 * 1_000_000) / (256 << 10));
   assert(chunks() < all * 1.5, `${chunks()} chunks for ${all}: it started over`);
 });
 
 test("a lease expires through the log, with its keys; a kept one does not", async () => {
-  const { cluster, leader, followers } = await three();
+  const { cluster, leader, followers } = await startThreeMembers();
   const [follower] = followers;
   assert(follower !== undefined);
   await cluster.run(follower, { type: "leaseGrant", id: 5n, ttl: 2 });
@@ -239,7 +239,7 @@ test("a lease expires through the log, with its keys; a kept one does not", asyn
 });
 
 test("leases survive a change of leader with a full term", async () => {
-  const { cluster, leader } = await three();
+  const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, { type: "leaseGrant", id: 5n, ttl: 10 });
   await cluster.run(leader, put("a", "v", 5n));
   await cluster.timeline.run(8_000);
@@ -252,7 +252,7 @@ test("leases survive a change of leader with a full term", async () => {
 });
 
 test("leadership is handed over on request", async () => {
-  const { cluster, leader, followers } = await three();
+  const { cluster, leader, followers } = await startThreeMembers();
   const [to] = followers;
   assert(to !== undefined);
   await cluster.settle(cluster.replica(leader).transferLeadership(to));
@@ -261,7 +261,7 @@ test("leadership is handed over on request", async () => {
 });
 
 test("a member is added as a learner, promoted when it has the log, and removed", async () => {
-  const { cluster, leader, followers } = await three();
+  const { cluster, leader, followers } = await startThreeMembers();
   const [follower] = followers;
   assert(follower !== undefined);
   for (const id of THREE) {
@@ -289,7 +289,7 @@ test("a member is added as a learner, promoted when it has the log, and removed"
 });
 
 test("a leader that is removed commits its removal and leaves", async () => {
-  const { cluster, leader, followers } = await three();
+  const { cluster, leader, followers } = await startThreeMembers();
   for (const id of THREE) await cluster.run(id, { type: "memberAttributes", id, name: `m${id}`, clientUrls: [] });
   await cluster.settle(cluster.replica(leader).changeMembership({ type: "remove", id: leader }));
   await cluster.timeline.run(5_000);
@@ -301,7 +301,7 @@ test("a leader that is removed commits its removal and leaves", async () => {
 });
 
 test("history over its budget is compacted by the leader, on all members alike", async () => {
-  const { cluster, leader } = await three({ historyBudgetBytes: 20_000 });
+  const { cluster, leader } = await startThreeMembers({ historyBudgetBytes: 20_000 });
   for (let i = 0; i < 100; i++) await cluster.run(leader, put("a", "x".repeat(1_000)));
   await cluster.timeline.run(3_000);
   const compacted = THREE.map((id) => cluster.replica(id).keyspace.compactRevision);
@@ -311,26 +311,26 @@ test("history over its budget is compacted by the leader, on all members alike",
 });
 
 test("a watcher is told of a write that is compacted in the same slice", async () => {
-  const { cluster, leader } = await three();
+  const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, put("a", "1"));
-  const told: string[] = [];
+  const received: string[] = [];
   const request = { key: "a", rangeEnd: "", startRevision: 0, prevKv: false, noPut: false, noDelete: false };
   cluster.replica(leader).watches.watch(request, {
-    events: (_watcher, events) => told.push(...events.map(({ kv }) => kv.value)) > 0,
-    compacted: () => told.push("compacted"),
+    events: (_watcher, events) => received.push(...events.map(({ kv }) => kv.value)) > 0,
+    compacted: () => received.push("compacted"),
   });
-  const answers = [
+  const results = [
     cluster.propose(leader, put("a", "2")),
     cluster.propose(leader, put("a", "3")),
     cluster.propose(leader, { type: "compact", revision: 4 }),
     cluster.propose(leader, put("a", "4")),
   ];
-  await cluster.timeline.run(5_000, () => answers.every((one) => one.length > 0));
-  assert.deepEqual(told, ["2", "3", "4"]);
+  await cluster.timeline.run(5_000, () => results.every((result) => result.length > 0));
+  assert.deepEqual(received, ["2", "3", "4"]);
 });
 
 test("a renewal of a checkpointed lease is answered when the old checkpoint is forgotten", async () => {
-  const { cluster, leader } = await three();
+  const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, { type: "leaseGrant", id: 5n, ttl: 600 });
   await cluster.timeline.run(301_000);
   assert((cluster.replica(leader).keyspace.leases.get(5n)?.remainingTtl ?? 0) > 0, "no checkpoint was written");
@@ -340,24 +340,24 @@ test("a renewal of a checkpointed lease is answered when the old checkpoint is f
 
 test("a link to the leader that breaks and comes back within its epoch loses no forwarded write", async () => {
   for (const down of [1, 10, 50, 200]) {
-    const { cluster, leader, followers } = await three();
+    const { cluster, leader, followers } = await startThreeMembers();
     const [follower] = followers;
     assert(follower !== undefined);
     const epoch = cluster.replica(leader).status().engine.epoch;
     cluster.network.cut(follower, leader);
-    const answers = cluster.propose(follower, put("a", "1"));
+    const results = cluster.propose(follower, put("a", "1"));
     await cluster.timeline.run(1);
     cluster.replica(follower).linkLost(leader);
     await cluster.timeline.run(down);
     cluster.network.heal();
-    await cluster.timeline.run(3_000, () => answers.length > 0);
-    assert.equal(answers[0]?.type, "put", `down for ${down} ms: ${JSON.stringify(answers[0])}`);
+    await cluster.timeline.run(3_000, () => results.length > 0);
+    assert.equal(results[0]?.type, "put", `down for ${down} ms: ${JSON.stringify(results[0])}`);
     assert.equal(cluster.replica(leader).status().engine.epoch, epoch);
   }
 });
 
 test("a leader that was deposed revokes nothing any more", async () => {
-  const { cluster, leader, followers } = await three();
+  const { cluster, leader, followers } = await startThreeMembers();
   const [follower] = followers;
   assert(follower !== undefined);
   await cluster.run(leader, { type: "leaseGrant", id: 5n, ttl: 4 });
@@ -374,7 +374,7 @@ test("a leader that was deposed revokes nothing any more", async () => {
 });
 
 test("a renewal that was asked of a leader which loses its place is answered by the next one", async () => {
-  const { cluster, leader } = await three();
+  const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, { type: "leaseGrant", id: 5n, ttl: 60 });
   cluster.network.isolate(leader);
   const renewal = cluster.replica(leader).renewLease(5n);
@@ -384,7 +384,7 @@ test("a renewal that was asked of a leader which loses its place is answered by 
 });
 
 test("members are planned one after the other: two at once with one address are not both added", async () => {
-  const { cluster, leader } = await three();
+  const { cluster, leader } = await startThreeMembers();
   for (const id of THREE) await cluster.run(id, { type: "memberAttributes", id, name: `m${id}`, clientUrls: [] });
   const add = { type: "add", peerUrls: ["http://127.0.0.1:4000"], learner: true } as const;
   const both = [cluster.replica(leader).changeMembership(add), cluster.replica(leader).changeMembership(add)];
@@ -397,7 +397,7 @@ test("members are planned one after the other: two at once with one address are 
 });
 
 test("an address that cannot be used is refused, and one in the log stops nobody", async () => {
-  const { cluster, leader } = await three();
+  const { cluster, leader } = await startThreeMembers();
   for (const peerUrls of [["ftp://h:2380"], ["h:2380"], [""], []]) {
     const add = { type: "add", peerUrls, learner: true } as const;
     await assert.rejects(cluster.settle(cluster.replica(leader).changeMembership(add)), /URLs are invalid/);
@@ -407,7 +407,7 @@ test("an address that cannot be used is refused, and one in the log stops nobody
 });
 
 test("what is kept for members that lag is bounded in bytes, not only in entries", async () => {
-  const { cluster, leader } = await three({ snapshotEntries: 20, catchUpBytes: 5_000_000 });
+  const { cluster, leader } = await startThreeMembers({ snapshotEntries: 20, catchUpBytes: 5_000_000 });
   const big = "x".repeat(1_000_000);
   for (let i = 0; i < 45; i++) await cluster.run(leader, put("a", big));
   const { firstIndex, lastIndex } = cluster.replica(leader).status().engine;
@@ -415,7 +415,7 @@ test("what is kept for members that lag is bounded in bytes, not only in entries
 });
 
 test("a second member is added, and named, before it runs: without it nothing can be committed", async () => {
-  const cluster = await TestCluster.found([1n]);
+  const cluster = await TestCluster.bootstrap([1n]);
   await cluster.leader();
   const replica = cluster.replica(1n);
   const peerUrls = ["http://127.0.0.1:4000"];

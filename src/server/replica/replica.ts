@@ -24,26 +24,26 @@ import { WatchHub } from "../state-machine/watch-hub.ts";
 import { Applier } from "./applier.ts";
 import { applierEvents } from "./applier-events.ts";
 import { Backpressure } from "./backpressure.ts";
-import { Housekeeping } from "./compactor.ts";
+import { Compactor } from "./compactor.ts";
 import { ReplicaCounters } from "./counters.ts";
 import { expectedMembers } from "./expected-members.ts";
 import type { CallOptions, MemberChange, MemberChanged, ProposeOptions, Replica, ReplicaStatus } from "./interface.ts";
 import { LeaderCalls } from "./leader-calls.ts";
-import { leaderAnswers } from "./leader-handlers.ts";
-import { Standing } from "./leader-tracker.ts";
+import { leaderHandlers } from "./leader-handlers.ts";
+import { LeaderTracker } from "./leader-tracker.ts";
 import { Leasing } from "./leasing.ts";
-import { LogTrimmer, retainedIndexAnswer } from "./log-trimmer.ts";
+import { LogTrimmer, retainedIndexHandler } from "./log-trimmer.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
 import { PeerMeter } from "./peer-meter.ts";
-import { Requests } from "./peer-rpc.ts";
+import { PeerRpc } from "./peer-rpc.ts";
 import { Peers } from "./peers.ts";
-import { Intake } from "./proposer.ts";
+import { Proposer } from "./proposer.ts";
 import { Reads } from "./reads.ts";
 import { Reconfigurations } from "./reconfigurations.ts";
 import { RecoveredAuth } from "./recovered-auth.ts";
 import { Rejections } from "./rejections.ts";
-import { Turns } from "./scheduler.ts";
+import { Scheduler } from "./scheduler.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Transfers } from "./transfers.ts";
 
@@ -64,33 +64,33 @@ export class GroupReplica implements Replica {
   readonly #applier: Applier;
   readonly #backpressure: Backpressure;
   readonly #outbox: Outbox;
-  readonly #intake: Intake;
+  readonly #proposer: Proposer;
   readonly #rejections: Rejections;
   readonly #reads = new Reads();
-  readonly #requests: Requests;
+  readonly #rpc: PeerRpc;
   readonly #reconfigurations: Reconfigurations;
   readonly #transfers: Transfers;
   readonly #leasing: Leasing;
   readonly #leaderCalls: LeaderCalls;
-  readonly #housekeeping: Housekeeping;
+  readonly #compactor: Compactor;
   readonly #snapshots: Snapshots;
   readonly #trimmer: LogTrimmer;
   readonly #peers: Peers;
   readonly #recoveredAuth: RecoveredAuth;
-  readonly #standing: Standing;
-  readonly #turns: Turns;
+  readonly #leaderTracker: LeaderTracker;
+  readonly #scheduler: Scheduler;
   #nextId = 1;
-  #turning = false;
+  #isIterating = false;
   /** The engine has had an input since it was asked for its effects; a new one has things to say, too. */
-  #stepped = true;
+  #mayHaveEffects = true;
   #stopped = false;
   #diskFull = false;
 
-  constructor(given: ReplicaOptions) {
-    const { environment, group, memberId } = given;
+  constructor(baseOptions: ReplicaOptions) {
+    const { environment, group, memberId } = baseOptions;
     const { clock, logger } = environment;
-    const transport = new PeerMeter(given.transport, this.counters, clock);
-    const options = { ...given, transport };
+    const transport = new PeerMeter(baseOptions.transport, this.counters, clock);
+    const options = { ...baseOptions, transport };
     this.#options = options;
     this.#clock = clock;
     this.#logger = logger;
@@ -99,22 +99,22 @@ export class GroupReplica implements Replica {
     this.#engine = options.engine;
     this.#transport = transport;
     this.#recoveredAuth = new RecoveredAuth(options.keyspace.auth, options.storage.recovered.entries);
-    this.#standing = new Standing(clock, options.engine.status);
-    this.#turns = new Turns(clock, options.tickMs, {
-      turn: () => this.#turn(),
+    this.#leaderTracker = new LeaderTracker(clock, options.engine.status);
+    this.#scheduler = new Scheduler(clock, options.tickMs, {
+      iteration: () => this.#runIteration(),
       tick: () => this.#tick(),
-      early: () => this.#step({ type: "tick" }),
+      earlyTick: () => this.#step({ type: "tick" }),
     });
-    const wake = (): void => this.#turns.wake();
+    const wake = (): void => this.#scheduler.wake();
     this.watches = new WatchHub(options.keyspace, wake);
     this.#transfers = new Transfers(clock, memberId);
     this.#outbox = new Outbox(({ to, pieces, bulk }) => {
       const sent = transport.send(to, group, FrameKind.engine, pieces, bulk);
-      if (!sent && !bulk && this.#leads) this.counters.leaderSendFailures++;
+      if (!sent && !bulk && this.#isLeader) this.counters.leaderSendFailures++;
     });
     const step = (input: Input): void => this.#step(input);
     const failed = (error: unknown): void => this.#fail(error);
-    this.#intake = new Intake(options, { nextId: () => this.#nextId++, watchers: () => this.watches.size, step });
+    this.#proposer = new Proposer(options, { nextId: () => this.#nextId++, watchers: () => this.watches.size, step });
     this.#rejections = new Rejections(clock, () => this.keyspace.revision);
     this.#snapshots = new Snapshots(options, {
       counters: this.counters,
@@ -126,16 +126,16 @@ export class GroupReplica implements Replica {
       applied: () => ({ meta: this.#applier.position, freeze: () => this.keyspace.freeze() }),
       failed,
     });
-    this.#requests = new Requests(
+    this.#rpc = new PeerRpc(
       options,
-      new Map([...leaderAnswers(() => this.#leaderCalls), retainedIndexAnswer(options.engine)]),
+      new Map([...leaderHandlers(() => this.#leaderCalls), retainedIndexHandler(options.engine)]),
     );
-    this.#trimmer = new LogTrimmer(options, this.#requests, step);
+    this.#trimmer = new LogTrimmer(options, this.#rpc, step);
     this.#reconfigurations = new Reconfigurations(step);
     this.#leasing = new Leasing({
       clock,
       keyspace: () => this.keyspace,
-      epochLed: () => (this.#leads ? this.#engine.status.epoch : 0),
+      leaderEpoch: () => (this.#isLeader ? this.#engine.status.epoch : 0),
       propose: (command, epoch, done) => this.propose(command, done, { onlyInEpoch: epoch }),
       linearize: (done) => this.linearize(done),
       expired: () => {
@@ -145,7 +145,7 @@ export class GroupReplica implements Replica {
     this.#leaderCalls = new LeaderCalls({
       clock,
       counters: this.counters,
-      requests: this.#requests,
+      rpc: this.#rpc,
       leasing: this.#leasing,
       status: () => this.#engine.status,
       stopped: () => this.#stopped,
@@ -159,21 +159,21 @@ export class GroupReplica implements Replica {
       maxLearners: options.maxLearners,
       timeoutMs: options.callTimeoutMs,
     });
-    this.#housekeeping = new Housekeeping(
-      options.housekeeping,
+    this.#compactor = new Compactor(
+      options.compactor,
       (command) => this.propose(command, () => {}, { onlyInEpoch: this.#leasing.epoch }),
       logger,
     );
     this.#peers = new Peers({ self: memberId, transport, clock, logger, known: options.knownPeers });
     this.#peers.update(options.keyspace.members.list());
     const events = applierEvents(this, {
-      intake: this.#intake,
+      proposer: this.#proposer,
       reads: this.#reads,
       recoveredAuth: this.#recoveredAuth,
       snapshots: this.#snapshots,
       trimmer: this.#trimmer,
       peers: this.#peers,
-      standing: this.#standing,
+      leaderTracker: this.#leaderTracker,
       reconfigurations: this.#reconfigurations,
       leasing: this.#leasing,
       removed: () => options.events.removed(),
@@ -193,17 +193,17 @@ export class GroupReplica implements Replica {
     return this.#recoveredAuth.auth ?? this.keyspace.auth;
   }
 
-  get #leads(): boolean {
+  get #isLeader(): boolean {
     return this.#engine.status.role === "leader";
   }
 
   start(): void {
-    this.#turns.start();
+    this.#scheduler.start();
   }
 
   /** Measures the round-trip time to each peer until the replica stops. */
   startProbes(): void {
-    if (!this.#stopped) this.#transport.startProbes(this.#requests);
+    if (!this.#stopped) this.#transport.startProbes(this.#rpc);
   }
 
   async stop(): Promise<void> {
@@ -214,16 +214,16 @@ export class GroupReplica implements Replica {
 
   #halt(): void {
     this.#stopped = true;
-    this.#turns.stop();
+    this.#scheduler.stop();
     this.#transport.stopProbes();
     this.#leasing.demote();
-    this.#intake.stop(this.keyspace.revision);
+    this.#proposer.stop(this.keyspace.revision);
     this.#reads.stop();
-    this.#requests.stop();
+    this.#rpc.stop();
     this.#reconfigurations.stop();
     this.#transfers.stop();
     this.#snapshots.demote();
-    this.#standing.tell();
+    this.#leaderTracker.notifyListeners();
   }
 
   #fail(error: unknown): void {
@@ -241,12 +241,12 @@ export class GroupReplica implements Replica {
       case FrameKind.engine:
         return this.#step({ type: "message", from, bytes: payload });
       case FrameKind.forward:
-        this.#intake.takeForward(from, payload, this.#engine.status);
-        return this.#turns.wake();
+        this.#proposer.handleForward(from, payload, this.#engine.status);
+        return this.#scheduler.wake();
       case FrameKind.request:
-        return this.#requests.request(from, payload);
+        return this.#rpc.handleRequest(from, payload);
       case FrameKind.response:
-        return this.#requests.response(from, payload);
+        return this.#rpc.handleResponse(from, payload);
       case FrameKind.snapshotChunk:
         return this.#snapshots.chunk(from, payload);
       case FrameKind.snapshotAck:
@@ -258,26 +258,26 @@ export class GroupReplica implements Replica {
     if (this.#stopped) return;
     this.#transport.linkUp(peer);
     this.#step({ type: "linkUp", peer });
-    this.#intake.linkReplaced(peer);
+    this.#proposer.linkReplaced(peer);
     this.#snapshots.linkUp(peer);
   }
 
   linkLost(peer: MemberId): void {
     if (this.#stopped) return;
     this.#transport.linkLost(peer);
-    this.#requests.linkLost(peer);
+    this.#rpc.linkLost(peer);
     this.#step({ type: "linkLost", peer });
   }
 
   /** Writes up to this number are on disk. */
   durable(write: number): void {
     if (this.#stopped) return;
-    this.#stepBeforeTurn({ type: "durable", write });
+    this.#stepWithoutWake({ type: "durable", write });
     this.#backpressure.durable(write);
-    this.#outbox.written(this.#backpressure.acknowledged(this.#standing.hasLeader));
+    this.#outbox.written(this.#backpressure.lastAcknowledgeableWrite(this.#leaderTracker.hasLeader));
     // A peer waits for this; the rest of the turn can wait.
     this.#transport.flush();
-    this.#turn();
+    this.#runIteration();
   }
 
   diskFull(isFull: boolean): void {
@@ -287,7 +287,8 @@ export class GroupReplica implements Replica {
   // ── What those above ask ───────────────────────────────────────────────────────────────────────────────────────────
 
   propose(command: Uint8Array, done: (result: CommandResult) => void, options: ProposeOptions = {}): void {
-    if (!this.#stopped && this.#intake.add(command, done, this.#deadline(options), options)) return this.#turns.wake();
+    if (!this.#stopped && this.#proposer.add(command, done, this.#deadline(options), options))
+      return this.#scheduler.wake();
     this.counters.proposalsFailed++;
     this.#rejections.add(done, this.#stopped ? "stopped" : "overloaded");
   }
@@ -296,7 +297,7 @@ export class GroupReplica implements Replica {
     if (this.#stopped) return this.#clock.soon(() => done(etcdErrors.serverStopped()));
     this.counters.readIndexes++;
     this.#reads.add(done, this.#deadline(options));
-    this.#turns.wake();
+    this.#scheduler.wake();
   }
 
   renewLease(id: LeaseId): Promise<number> {
@@ -316,7 +317,7 @@ export class GroupReplica implements Replica {
   }
 
   async transferLeadership(to: MemberId): Promise<void> {
-    if (this.#stopped || !this.#leads) throw etcdErrors.notLeader();
+    if (this.#stopped || !this.#isLeader) throw etcdErrors.notLeader();
     if (to === this.memberId) return;
     const id = this.#nextId++;
     const done = this.#transfers.add(id, this.#options.callTimeoutMs);
@@ -331,16 +332,16 @@ export class GroupReplica implements Replica {
       liveBytes,
       historyBytes,
       diskBytes: this.#options.diskBytes(),
-      quotaBytes: this.#options.housekeeping.quotaBytes,
+      quotaBytes: this.#options.compactor.quotaBytes,
       diskFull: this.#diskFull,
-      pending: this.#intake.pending,
-      leaderlessMs: this.#standing.leaderlessMs,
+      pending: this.#proposer.pending,
+      leaderlessMs: this.#leaderTracker.leaderlessMs,
       connected: this.#peers.connected(),
     };
   }
 
-  onStatusChange(handle: () => void): () => void {
-    return this.#standing.onChange(handle);
+  onStatusChange(listener: () => void): () => void {
+    return this.#leaderTracker.onChange(listener);
   }
 
   #deadline({ timeoutMs }: CallOptions): number {
@@ -350,15 +351,15 @@ export class GroupReplica implements Replica {
   // ── A turn ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #step(input: Input): void {
-    this.#stepBeforeTurn(input);
+    this.#stepWithoutWake(input);
     // A turn under way takes the effects itself.
-    if (!this.#turning) this.#turns.wake();
+    if (!this.#isIterating) this.#scheduler.wake();
   }
 
   /** For who takes a turn right after it. */
-  #stepBeforeTurn(input: Input): void {
+  #stepWithoutWake(input: Input): void {
     if (this.#stopped) return;
-    this.#stepped = true;
+    this.#mayHaveEffects = true;
     try {
       this.#engine.step(input, this.#clock.now());
     } catch (error) {
@@ -366,9 +367,9 @@ export class GroupReplica implements Replica {
     }
   }
 
-  #turn(): void {
-    if (this.#stopped || this.#turning) return;
-    this.#turning = true;
+  #runIteration(): void {
+    if (this.#stopped || this.#isIterating) return;
+    this.#isIterating = true;
     try {
       const now = this.#clock.now();
       this.#feed(now);
@@ -379,52 +380,52 @@ export class GroupReplica implements Replica {
     } catch (error) {
       this.#fail(error);
     } finally {
-      this.#turning = false;
+      this.#isIterating = false;
     }
   }
 
   /** What the engine refuses or answers may lead to further inputs: until it has had none since it was asked. */
   #drain(now: number): void {
-    while (this.#stepped && !this.#stopped) {
-      this.#stepped = false;
-      this.#carryOut(this.#engine.effects(), now);
+    while (this.#mayHaveEffects && !this.#stopped) {
+      this.#mayHaveEffects = false;
+      this.#executeEffects(this.#engine.effects(), now);
     }
   }
 
   /** Hands what waits here to the engine, or to the leader. */
   #feed(now: number): void {
-    if (this.#reads.due(now) && this.#engine.status.leader !== 0n) {
+    if (this.#reads.isDue(now) && this.#engine.status.leader !== 0n) {
       const id = this.#nextId++;
-      this.#reads.ask(id, now);
+      this.#reads.startRequest(id, now);
       this.#step({ type: "read", id });
     }
     this.#reconfigurations.run(now, () => this.#nextId++, this.#engine.status.durableIndex);
-    this.#intake.feed(this.#engine.status, now, this.keyspace.revision, this.#backpressure.allowance);
+    this.#proposer.feed(this.#engine.status, now, this.keyspace.revision, this.#backpressure.allowance);
   }
 
-  #carryOut(effects: Effects, now: number): void {
+  #executeEffects(effects: Effects, now: number): void {
     for (const { level, fields, message } of effects.notices) this.#logger[level](fields, message);
     if (effects.installSnapshot !== null) this.#applier.install(effects.installSnapshot);
     this.#outbox.post(effects.messages);
     if (effects.write !== null) {
       // The peers first: their disks are to work at the same time as ours.
       this.#transport.flush();
-      this.counters.logBytes += this.#backpressure.issued(effects.write);
+      this.counters.logBytes += this.#backpressure.recordWrite(effects.write);
       this.#options.storage.write(effects.write);
     }
     for (const { id, index } of effects.accepted) {
-      if (!this.#intake.accepted(id)) this.#reconfigurations.accepted(id, index);
+      if (!this.#proposer.accepted(id)) this.#reconfigurations.accepted(id, index);
     }
     for (const { id, reason, detail } of effects.refused) this.#refused(id, reason, detail, now);
     this.#applier.committed(effects.committed);
     for (const { id, index } of effects.reads) this.#reads.indexed(id, index, this.#applier.index);
     for (const { to, index } of effects.sendSnapshot) this.#snapshots.send(to, index);
     if (effects.statusChanged) this.#statusChanged();
-    if (effects.wakeAt !== null) this.#turns.wakeAt(effects.wakeAt, now);
+    if (effects.wakeAt !== null) this.#scheduler.wakeAt(effects.wakeAt, now);
   }
 
   #refused(id: number, reason: Refusal, detail: string, now: number): void {
-    if (this.#intake.refused(id, reason, now)) return;
+    if (this.#proposer.refused(id, reason, now)) return;
     if (this.#reads.refused(id, now)) this.counters.readIndexesFailed++;
     else if (!this.#transfers.refused(id, reason)) this.#reconfigurations.refused(id, reason, detail, now);
   }
@@ -432,8 +433,8 @@ export class GroupReplica implements Replica {
   /** Applies a slice of what is committed; true if the engine should be asked again. */
   #apply(): boolean {
     const before = this.#applier.index;
-    if (this.#snapshots.limitRetainedHistory() && this.#applier.run()) this.#turns.wake();
-    this.#outbox.written(this.#backpressure.acknowledged(this.#standing.hasLeader));
+    if (this.#snapshots.limitRetainedHistory() && this.#applier.run()) this.#scheduler.wake();
+    this.#outbox.written(this.#backpressure.lastAcknowledgeableWrite(this.#leaderTracker.hasLeader));
     const { index } = this.#applier;
     if (index !== before) {
       this.#step({ type: "applied", index });
@@ -443,43 +444,43 @@ export class GroupReplica implements Replica {
       this.#snapshots.applied(index);
     }
     if (this.#applier.isWithinEntry) this.watches.publish();
-    if (this.watches.catchUp(CATCH_UP_CHANGES)) this.#turns.wake();
-    if (this.#applier.sweep(SWEEP_RECORDS)) this.#turns.wake();
+    if (this.watches.catchUp(CATCH_UP_CHANGES)) this.#scheduler.wake();
+    if (this.#applier.sweep(SWEEP_RECORDS)) this.#scheduler.wake();
     return index !== before;
   }
 
   #tick(): void {
     const now = this.#clock.now();
-    this.#stepBeforeTurn({ type: "tick" });
+    this.#stepWithoutWake({ type: "tick" });
     if (this.#stopped) return;
-    this.counters.proposalsFailed += this.#intake.expire(now, this.#standing.hasLeader, this.keyspace.revision);
+    this.counters.proposalsFailed += this.#proposer.expire(now, this.#leaderTracker.hasLeader, this.keyspace.revision);
     this.counters.slowReadIndexes += this.#reads.expire(now);
     this.#leasing.tick();
     this.#snapshots.tick();
     this.#trimmer.tick(now);
     this.#peers.tick();
-    if (this.#leasing.epoch !== 0) this.#housekeeping.tick(now, this.keyspace);
-    this.#turn();
+    if (this.#leasing.epoch !== 0) this.#compactor.tick(now, this.keyspace);
+    this.#runIteration();
   }
 
   #statusChanged(): void {
     const { status } = this.#engine;
-    if (this.#standing.leaderChanged(status)) {
+    if (this.#leaderTracker.leaderChanged(status)) {
       if (status.leader !== 0n) this.counters.leaderChanges++;
       this.#reads.retryNow();
-      if (status.leader !== 0n) this.#requests.leaderChanged(status.leader);
+      if (status.leader !== 0n) this.#rpc.leaderChanged(status.leader);
     }
-    if (this.#standing.becameTrusted(status)) this.#options.storage.markTrusted();
-    this.#intake.statusChanged(status);
+    if (this.#leaderTracker.becameTrusted(status)) this.#options.storage.markTrusted();
+    this.#proposer.statusChanged(status);
     this.#transfers.statusChanged(status);
     if (status.role === "leader") {
       this.#promoteIfLeading();
     } else {
       this.#leasing.demote();
-      this.#housekeeping.demote();
+      this.#compactor.demote();
       this.#snapshots.demote();
     }
-    this.#standing.tell();
+    this.#leaderTracker.notifyListeners();
   }
 
   /** Leases are counted down by a leader whose state includes all that its predecessors committed. */

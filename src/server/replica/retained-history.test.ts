@@ -12,7 +12,7 @@ async function overwrite(cluster: TestCluster): Promise<void> {
 }
 
 test("a download that would retain too much history is aborted", async () => {
-  const cluster = await TestCluster.found([1n], LIMITS);
+  const cluster = await TestCluster.bootstrap([1n], LIMITS);
   await cluster.leader();
   const image = cluster.replica(1n).keyspace.freeze();
   for (let n = 0; n < 50; n++) await overwrite(cluster);
@@ -20,7 +20,7 @@ test("a download that would retain too much history is aborted", async () => {
 });
 
 test("writes wait for the member's own snapshot instead of aborting it", async () => {
-  const cluster = await TestCluster.found([1n], { ...LIMITS, snapshotEntries: 5 });
+  const cluster = await TestCluster.bootstrap([1n], { ...LIMITS, snapshotEntries: 5 });
   await cluster.leader();
   const { storage } = cluster.member(1n);
   const begin = storage.beginSnapshot.bind(storage);

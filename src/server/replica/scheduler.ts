@@ -1,26 +1,26 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 
-export interface TurnEvents {
+export interface SchedulerEvents {
   /** Something happened: the end of this turn of the event loop is there. */
-  turn(): void;
+  iteration(): void;
   /** Another tick's time has passed. */
   tick(): void;
   /** The time is there that `wakeAt` was given. */
-  early(): void;
+  earlyTick(): void;
 }
 
 /** When a replica takes its turns: where something happened, at each tick, and when its engine wants to be told the time. */
-export class Turns {
+export class Scheduler {
   readonly #clock: Clock;
   readonly #tickMs: number;
-  readonly #events: TurnEvents;
-  #isAwaited = false;
+  readonly #events: SchedulerEvents;
+  #isIterationScheduled = false;
   #isStopped = false;
   #ticker: Scheduled | null = null;
-  #early: Scheduled | null = null;
+  #earlyTimer: Scheduled | null = null;
   #earlyAt = 0;
 
-  constructor(clock: Clock, tickMs: number, events: TurnEvents) {
+  constructor(clock: Clock, tickMs: number, events: SchedulerEvents) {
     this.#clock = clock;
     this.#tickMs = tickMs;
     this.#events = events;
@@ -37,27 +37,27 @@ export class Turns {
   stop(): void {
     this.#isStopped = true;
     this.#ticker?.cancel();
-    this.#early?.cancel();
+    this.#earlyTimer?.cancel();
   }
 
   /** One turn follows, however often this was called before it. */
   wake(): void {
-    if (this.#isAwaited || this.#isStopped) return;
-    this.#isAwaited = true;
+    if (this.#isIterationScheduled || this.#isStopped) return;
+    this.#isIterationScheduled = true;
     this.#clock.soon(() => {
-      this.#isAwaited = false;
-      if (!this.#isStopped) this.#events.turn();
+      this.#isIterationScheduled = false;
+      if (!this.#isStopped) this.#events.iteration();
     });
   }
 
   /** The engine wants to be told the time sooner than the next regular tick; an earlier timer stays, and the turn that it causes asks again. */
   wakeAt(time: number, now: number): void {
-    if (this.#early !== null && this.#earlyAt <= time) return;
-    this.#early?.cancel();
+    if (this.#earlyTimer !== null && this.#earlyAt <= time) return;
+    this.#earlyTimer?.cancel();
     this.#earlyAt = time;
-    this.#early = this.#clock.after(Math.max(0, time - now), () => {
-      this.#early = null;
-      this.#events.early();
+    this.#earlyTimer = this.#clock.after(Math.max(0, time - now), () => {
+      this.#earlyTimer = null;
+      this.#events.earlyTick();
     });
   }
 }

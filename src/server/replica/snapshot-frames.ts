@@ -85,6 +85,6 @@ export function decodeAck(payload: Uint8Array): SnapshotAck | null {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
   const state = Object.values(AckState).find((value) => value === view.getUint8(24));
   if (state === undefined) return null;
-  const at = (offset: number): number => Number(view.getBigUint64(offset, true));
-  return { index: at(0), epoch: at(8), offset: at(16), state };
+  const readNumber = (offset: number): number => Number(view.getBigUint64(offset, true));
+  return { index: readNumber(0), epoch: readNumber(8), offset: readNumber(16), state };
 }

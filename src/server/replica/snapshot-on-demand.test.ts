@@ -5,7 +5,7 @@ import { put, TestCluster } from "./testing/replica-cluster.ts";
 
 /** Adds a learner to a leader with a trimmed log. `before` precedes each snapshot. Returns the number of attempts. */
 async function join(before: (cluster: TestCluster, sinceMs: number) => Promise<void>): Promise<number> {
-  const cluster = await TestCluster.found([1n], { catchUpBytes: 5_000 });
+  const cluster = await TestCluster.bootstrap([1n], { catchUpBytes: 5_000 });
   await cluster.leader();
   for (let i = 0; i < 50; i++) await cluster.run(1n, put(`k${i}`, "x".repeat(1_000)));
   await cluster.timeline.run(1_000, () => false);

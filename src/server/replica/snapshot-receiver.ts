@@ -11,21 +11,21 @@ import type { TransferObserver } from "./counters.ts";
 import { AckState, type SnapshotAck, type SnapshotChunk } from "./snapshot-frames.ts";
 import type { SnapshotTarget } from "./timed-snapshots.ts";
 
-interface Receiving {
+interface IncomingSnapshot {
   readonly meta: SnapshotMeta;
   readonly size: number;
   from: MemberId;
   writer: SnapshotWriter | null;
   /** Taken so far, written or waiting to be. */
-  expected: number;
+  expectedOffset: number;
   /** The work on it, one step behind the other. */
   work: Promise<void>;
-  over: boolean;
-  ended?: ReturnType<TransferObserver>;
+  isFinished: boolean;
+  onEnded?: ReturnType<TransferObserver>;
 }
 
 export class SnapshotReceiver {
-  #receiving: Receiving | null = null;
+  #incoming: IncomingSnapshot | null = null;
   #stopped = false;
   readonly #storage: SnapshotTarget;
   readonly #logger: Logger;
@@ -49,99 +49,104 @@ export class SnapshotReceiver {
   }
 
   get busy(): boolean {
-    return this.#receiving !== null;
+    return this.#incoming !== null;
   }
 
   /** `applied`: what this replica has already; an older snapshot is not needed. */
   chunk(from: MemberId, chunk: SnapshotChunk, applied: number): void {
     if (this.#stopped) return;
     const { meta } = chunk;
-    if (meta.index <= applied) return this.#answer(from, meta, chunk.size, AckState.done);
-    const current = this.#receiving;
-    if (current !== null && !isSame(current.meta, meta)) {
+    if (meta.index <= applied) return this.#sendAck(from, meta, chunk.size, AckState.done);
+    const current = this.#incoming;
+    if (current !== null && !isSameSnapshot(current.meta, meta)) {
       const older = meta.epoch < current.meta.epoch || meta.index < current.meta.index;
-      if (older && from === current.from) return this.#answer(from, meta, 0, AckState.refused);
+      if (older && from === current.from) return this.#sendAck(from, meta, 0, AckState.refused);
       this.#abandon(current);
     }
-    const receiving = this.#receiving ?? this.#begin(from, chunk);
-    receiving.from = from;
-    if (chunk.offset !== receiving.expected || chunk.offset + chunk.content.length > chunk.size) {
-      return this.#answer(from, meta, receiving.expected, AckState.more);
+    const incoming = this.#incoming ?? this.#begin(from, chunk);
+    incoming.from = from;
+    if (chunk.offset !== incoming.expectedOffset || chunk.offset + chunk.content.length > chunk.size) {
+      return this.#sendAck(from, meta, incoming.expectedOffset, AckState.more);
     }
-    receiving.expected += chunk.content.length;
+    incoming.expectedOffset += chunk.content.length;
     // A copy: the frame's bytes belong to the link's buffer.
-    this.#then(receiving, (content) => this.#write(receiving, content), new Uint8Array(chunk.content));
+    this.#enqueue(incoming, (content) => this.#write(incoming, content), new Uint8Array(chunk.content));
   }
 
   /** The replica got here by the log: a transfer up to that index is not needed any more. */
   applied(index: number): void {
-    if (this.#receiving !== null && this.#receiving.meta.index <= index) this.#abandon(this.#receiving);
+    if (this.#incoming !== null && this.#incoming.meta.index <= index) this.#abandon(this.#incoming);
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    const current = this.#receiving;
+    const current = this.#incoming;
     if (current === null) return;
     this.#abandon(current);
     await current.work;
   }
 
-  #begin(from: MemberId, { meta, size }: SnapshotChunk): Receiving {
+  #begin(from: MemberId, { meta, size }: SnapshotChunk): IncomingSnapshot {
     this.#logger.info(
       { index: meta.index, bytes: size },
       `receiving snapshot ${meta.index} from ${from.toString(16)}, ${size} bytes`,
     );
-    const receiving: Receiving = { meta, size, from, writer: null, expected: 0, work: Promise.resolve(), over: false };
-    receiving.ended = this.#started?.(from);
-    this.#receiving = receiving;
-    return receiving;
+    const incoming: IncomingSnapshot = {
+      meta,
+      size,
+      from,
+      writer: null,
+      expectedOffset: 0,
+      work: Promise.resolve(),
+      isFinished: false,
+    };
+    incoming.onEnded = this.#started?.(from);
+    this.#incoming = incoming;
+    return incoming;
   }
 
-  #then(receiving: Receiving, step: (content: Uint8Array) => Promise<void>, content: Uint8Array): void {
-    receiving.work = receiving.work
-      .then(() => (receiving.over ? undefined : step(content)))
+  #enqueue(incoming: IncomingSnapshot, step: (content: Uint8Array) => Promise<void>, content: Uint8Array): void {
+    incoming.work = incoming.work
+      .then(() => (incoming.isFinished ? undefined : step(content)))
       .catch((error: unknown) => {
-        this.#logger.warn(
-          { error: String(error) },
-          `cannot receive snapshot ${receiving.meta.index}: ${String(error)}`,
-        );
-        this.#abandon(receiving);
-        this.#answer(receiving.from, receiving.meta, 0, AckState.refused);
+        this.#logger.warn({ error: String(error) }, `cannot receive snapshot ${incoming.meta.index}: ${String(error)}`);
+        this.#abandon(incoming);
+        this.#sendAck(incoming.from, incoming.meta, 0, AckState.refused);
       });
   }
 
-  async #write(receiving: Receiving, content: Uint8Array): Promise<void> {
-    receiving.writer ??= await this.#storage.beginSnapshot(receiving.meta);
-    await receiving.writer.write(content);
-    if (receiving.over) return;
-    if (receiving.writer.offset < receiving.size) {
-      return this.#answer(receiving.from, receiving.meta, receiving.writer.offset, AckState.more);
+  async #write(incoming: IncomingSnapshot, content: Uint8Array): Promise<void> {
+    incoming.writer ??= await this.#storage.beginSnapshot(incoming.meta);
+    await incoming.writer.write(content);
+    if (incoming.isFinished) return;
+    if (incoming.writer.offset < incoming.size) {
+      return this.#sendAck(incoming.from, incoming.meta, incoming.writer.offset, AckState.more);
     }
-    await receiving.writer.commit();
-    if (!receiving.over) receiving.ended?.(true);
-    receiving.over = true;
-    if (this.#receiving === receiving) this.#receiving = null;
-    this.#received(receiving.from, receiving.meta);
-    this.#answer(receiving.from, receiving.meta, receiving.size, AckState.done);
+    await incoming.writer.commit();
+    if (!incoming.isFinished) incoming.onEnded?.(true);
+    incoming.isFinished = true;
+    if (this.#incoming === incoming) this.#incoming = null;
+    this.#received(incoming.from, incoming.meta);
+    this.#sendAck(incoming.from, incoming.meta, incoming.size, AckState.done);
   }
 
-  #abandon(receiving: Receiving): void {
-    if (receiving.over) return;
-    receiving.over = true;
-    receiving.ended?.(false);
-    if (this.#receiving === receiving) this.#receiving = null;
-    receiving.work = receiving.work
-      .then(() => receiving.writer?.abort())
+  #abandon(incoming: IncomingSnapshot): void {
+    if (incoming.isFinished) return;
+    incoming.isFinished = true;
+    incoming.onEnded?.(false);
+    if (this.#incoming === incoming) this.#incoming = null;
+    incoming.work = incoming.work
+      .then(() => incoming.writer?.abort())
       .catch((error: unknown) => {
         this.#logger.warn({ error: String(error) }, `cannot clean up an abandoned snapshot: ${String(error)}`);
       });
   }
 
-  #answer(to: MemberId, meta: SnapshotMeta, offset: number, state: AckState): void {
+  #sendAck(to: MemberId, meta: SnapshotMeta, offset: number, state: AckState): void {
     this.#ack(to, { index: meta.index, epoch: meta.epoch, offset, state });
   }
 }
 
-function isSame(a: SnapshotMeta, b: SnapshotMeta): boolean {
+function isSameSnapshot(a: SnapshotMeta, b: SnapshotMeta): boolean {
   return a.index === b.index && a.epoch === b.epoch;
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { benchClock } from "../../simulator/virtual/testing/test-clock.ts";
+import { createTestClock } from "../../simulator/virtual/testing/test-clock.ts";
 import type { Timeline } from "../../simulator/virtual/timeline.ts";
 import { emptyMembership, type Membership } from "../consensus/membership.ts";
 import type { GroupStorage, SnapshotReader } from "../persistence/storage.ts";
@@ -10,30 +10,30 @@ import { MemoryDisk, MemoryStorage } from "./testing/memory-storage.ts";
 
 const CHUNK_BYTES = 1 << 18;
 
-interface Stage {
+interface Fixture {
   readonly sender: SnapshotSender;
   /** Answers the oldest `openSnapshot` that waits. */
-  readonly opened: (reader: SnapshotReader | Error | null) => void;
+  readonly finishOpen: (reader: SnapshotReader | Error | null) => void;
   readonly sent: { to: bigint; index: number; ok: boolean }[];
   readonly frames: { count: number };
   /** Offsets of chunks that are on their way, the oldest first. */
-  readonly onTheWay: number[];
+  readonly inFlight: number[];
   readonly timeline: Timeline;
 }
 
-function stage(): Stage {
-  const { clock, timeline } = benchClock();
+function setup(): Fixture {
+  const { clock, timeline } = createTestClock();
   const waiting: PromiseWithResolvers<SnapshotReader | null>[] = [];
   const storage: GroupStorage = Object.assign(new MemoryStorage(new MemoryDisk(), clock, () => {}), {
     openSnapshot: () => {
-      const answer = Promise.withResolvers<SnapshotReader | null>();
-      waiting.push(answer);
-      return answer.promise;
+      const deferred = Promise.withResolvers<SnapshotReader | null>();
+      waiting.push(deferred);
+      return deferred.promise;
     },
   });
-  const sent: Stage["sent"] = [];
+  const sent: Fixture["sent"] = [];
   const frames = { count: 0 };
-  const onTheWay: number[] = [];
+  const inFlight: number[] = [];
   const sender = new SnapshotSender({
     storage,
     clock,
@@ -42,20 +42,20 @@ function stage(): Stage {
     resendMs: 2_000,
     send: (_to, pieces) => {
       frames.count++;
-      onTheWay.push(decodeChunk(Buffer.concat(pieces))?.offset ?? -1);
+      inFlight.push(decodeChunk(Buffer.concat(pieces))?.offset ?? -1);
       return true;
     },
     isQueued: () => false,
     sent: (to, index, ok) => sent.push({ to, index, ok }),
     unreadable: () => {},
   });
-  const opened: Stage["opened"] = (reader) => {
+  const finishOpen: Fixture["finishOpen"] = (reader) => {
     const next = waiting.shift();
     assert.ok(next !== undefined, "nothing is being opened");
     if (reader instanceof Error) next.reject(reader);
     else next.resolve(reader);
   };
-  return { sender, opened, sent, frames, onTheWay, timeline };
+  return { sender, finishOpen, sent, frames, inFlight, timeline };
 }
 
 function reader(index: number, size = 10): SnapshotReader & { closed: number } {
@@ -71,76 +71,76 @@ function reader(index: number, size = 10): SnapshotReader & { closed: number } {
   };
 }
 
-const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 test("a snapshot that cannot be opened is a transfer that failed, and may be tried again", async () => {
-  const { sender, opened, sent, frames } = stage();
-  const begun = sender.begin(2n, 5);
-  opened(new Error("input/output error"));
-  assert.equal(await begun, true);
+  const { sender, finishOpen, sent, frames } = setup();
+  const started = sender.begin(2n, 5);
+  finishOpen(new Error("input/output error"));
+  assert.equal(await started, true);
   assert.deepEqual(sent, [{ to: 2n, index: 5, ok: false }]);
   assert.equal(sender.isSendingTo(2n), false);
   const again = sender.begin(2n, 5);
-  opened(reader(7));
+  finishOpen(reader(7));
   assert.equal(await again, true);
-  await settled();
+  await nextIteration();
   assert.equal(frames.count, 1);
 });
 
 test("a stop while the snapshot is being opened ends the transfer and closes the file", async () => {
-  const { sender, opened, sent, frames } = stage();
-  const begun = sender.begin(2n, 5);
+  const { sender, finishOpen, sent, frames } = setup();
+  const started = sender.begin(2n, 5);
   sender.stop();
   const late = reader(7);
-  opened(late);
-  assert.equal(await begun, true);
-  await settled();
+  finishOpen(late);
+  assert.equal(await started, true);
+  await nextIteration();
   assert.deepEqual([late.closed, frames.count, sender.isSendingTo(2n)], [1, 0, false]);
   assert.deepEqual(sent, [{ to: 2n, index: 5, ok: false }], "who leads again by now must not wait for it");
 });
 
 test("a read that fails because its transfer is over keeps nobody from the next one", async () => {
-  const { sender, opened, sent } = stage();
-  const begun = sender.begin(2n, 5);
+  const { sender, finishOpen, sent } = setup();
+  const started = sender.begin(2n, 5);
   const read = Promise.withResolvers<Uint8Array>();
-  opened({ ...reader(7), read: () => read.promise });
-  await begun;
+  finishOpen({ ...reader(7), read: () => read.promise });
+  await started;
   sender.stop();
   read.reject(new Error("the snapshot is closed"));
-  await settled();
+  await nextIteration();
   assert.deepEqual(sent, [{ to: 2n, index: 7, ok: false }]);
   assert.equal(sender.isSendingTo(2n), false);
 });
 
 test("one that is too old is closed and not sent", async () => {
-  const { sender, opened, sent } = stage();
-  const begun = sender.begin(2n, 5);
+  const { sender, finishOpen, sent } = setup();
+  const started = sender.begin(2n, 5);
   const old = reader(4);
-  opened(old);
-  assert.equal(await begun, false);
+  finishOpen(old);
+  assert.equal(await started, false);
   assert.deepEqual([old.closed, sent.length, sender.isSendingTo(2n)], [1, 0, false]);
   const none = sender.begin(2n, 5);
-  opened(null);
+  finishOpen(null);
   assert.equal(await none, false);
 });
 
 test("a link that takes longer for a chunk than an acknowledgement is waited for is not filled with chunks sent again", async () => {
-  const { sender, opened, sent, frames, onTheWay, timeline } = stage();
-  const begun = sender.begin(2n, 5);
+  const { sender, finishOpen, sent, frames, inFlight, timeline } = setup();
+  const started = sender.begin(2n, 5);
   const chunks = 40;
-  opened(reader(7, chunks * CHUNK_BYTES));
-  await begun;
+  finishOpen(reader(7, chunks * CHUNK_BYTES));
+  await started;
   let expected = 0;
   for (let second = 1; sent.length === 0 && second < 1_000; second++) {
     await timeline.run(1_000, () => false);
     sender.tick();
-    await settled();
+    await nextIteration();
     // It carries a chunk in three seconds, in the order in which they were sent.
     if (second % 3 > 0) continue;
-    if (onTheWay.shift() === expected) expected += CHUNK_BYTES;
+    if (inFlight.shift() === expected) expected += CHUNK_BYTES;
     const state = expected === chunks * CHUNK_BYTES ? AckState.done : AckState.more;
     sender.ack(2n, { index: 7, epoch: 1, offset: expected, state });
-    await settled();
+    await nextIteration();
   }
   assert.deepEqual(sent, [{ to: 2n, index: 7, ok: true }]);
   assert.ok(frames.count < 1.5 * chunks, `${frames.count} chunks were sent in place of ${chunks}`);

@@ -12,14 +12,14 @@ import { AckState, encodeChunk, type SnapshotAck } from "./snapshot-frames.ts";
 /** The most chunks sent and not acknowledged, per peer. */
 const WINDOW_CHUNKS = 8;
 /** How many times as long as at first an acknowledgement is waited for at most. */
-const MOST_PATIENCE = 4;
+const MAX_TIMEOUT_FACTOR = 4;
 /** Without progress for so many times as long as it takes to send again, the transfer failed. */
-const GIVE_UP_AFTER = 15;
+const GIVE_UP_FACTOR = 15;
 /**
  * And a peer that refused (its disk is full, say), or could not be sent all, is left alone for so many: half a snapshot each
  * time costs both of them.
  */
-const PAUSE_AFTER_REFUSAL = 5;
+const RETRY_PAUSE_FACTOR = 5;
 
 /** One snapshot on its way to one peer. Offsets in bytes, times on the clock. */
 class Transfer {
@@ -35,12 +35,12 @@ class Transfer {
    */
   isSlow = false;
   /** How long an acknowledgement is waited for, in multiples of the time given: what takes longer once may do so always. */
-  patience = 1;
+  timeoutFactor = 1;
   progressAt: number;
   sentAt: number;
   reading = false;
-  over = false;
-  ended: ReturnType<TransferObserver>;
+  isFinished = false;
+  onEnded: ReturnType<TransferObserver>;
 
   constructor(to: MemberId, reader: SnapshotReader, now: number) {
     this.to = to;
@@ -54,9 +54,9 @@ export class SnapshotSender {
   readonly #transfers = new Map<MemberId, Transfer>();
   readonly #opening = new Set<MemberId>();
   /** Peers that refused, or could not be sent all, until it is tried again. */
-  readonly #pausing = new Map<MemberId, { readonly index: number; readonly timer: Scheduled }>();
+  readonly #paused = new Map<MemberId, { readonly index: number; readonly timer: Scheduled }>();
   /** Counts the stops: what was being opened at one is not sent any more. */
-  #round = 0;
+  #generation = 0;
   readonly #storage: GroupStorage;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -98,7 +98,7 @@ export class SnapshotSender {
   }
 
   isSendingTo(peer: MemberId): boolean {
-    return this.#transfers.has(peer) || this.#opening.has(peer) || this.#pausing.has(peer);
+    return this.#transfers.has(peer) || this.#opening.has(peer) || this.#paused.has(peer);
   }
 
   /** Who is being sent a snapshot, and of which index. */
@@ -112,7 +112,7 @@ export class SnapshotSender {
    */
   async begin(to: MemberId, index: number): Promise<boolean> {
     if (this.isSendingTo(to)) return true;
-    const round = this.#round;
+    const generation = this.#generation;
     this.#opening.add(to);
     let reader: SnapshotReader | null;
     try {
@@ -125,7 +125,7 @@ export class SnapshotSender {
     } finally {
       this.#opening.delete(to);
     }
-    if (round !== this.#round) {
+    if (generation !== this.#generation) {
       if (reader !== null) this.#close(reader);
       this.#sent(to, index, false);
       return true;
@@ -135,7 +135,7 @@ export class SnapshotSender {
       return false;
     }
     const transfer = new Transfer(to, reader, this.#clock.now());
-    transfer.ended = this.#started?.(to);
+    transfer.onEnded = this.#started?.(to);
     this.#transfers.set(to, transfer);
     const { meta, size } = reader;
     this.#logger.info(
@@ -148,7 +148,7 @@ export class SnapshotSender {
 
   ack(from: MemberId, ack: SnapshotAck): void {
     const transfer = this.#transfers.get(from);
-    if (transfer === undefined || !isOf(ack, transfer.reader.meta)) return;
+    if (transfer === undefined || !isAckFor(ack, transfer.reader.meta)) return;
     if (ack.state === AckState.done) return this.#end(transfer, true);
     if (ack.state === AckState.refused) return this.#pause(transfer);
     if (ack.offset > transfer.reader.size) return;
@@ -167,7 +167,7 @@ export class SnapshotSender {
     if (transfer === undefined) return;
     transfer.sent = transfer.acked;
     transfer.isSlow = false;
-    transfer.patience = 1;
+    transfer.timeoutFactor = 1;
     this.#pump(transfer);
   }
 
@@ -176,31 +176,31 @@ export class SnapshotSender {
     for (const transfer of this.#transfers.values()) {
       // Nobody can have answered it yet.
       if (this.#isQueued(transfer.to)) transfer.sentAt = transfer.progressAt = now;
-      const heardAt = Math.max(transfer.sentAt, transfer.progressAt);
-      if (now - transfer.progressAt > GIVE_UP_AFTER * this.#resendMs) this.#end(transfer, false);
-      else if (now - heardAt > transfer.patience * this.#resendMs) this.#doubt(transfer);
-      if (!transfer.over) this.#pump(transfer);
+      const lastActivityAt = Math.max(transfer.sentAt, transfer.progressAt);
+      if (now - transfer.progressAt > GIVE_UP_FACTOR * this.#resendMs) this.#end(transfer, false);
+      else if (now - lastActivityAt > transfer.timeoutFactor * this.#resendMs) this.#handleAckTimeout(transfer);
+      if (!transfer.isFinished) this.#pump(transfer);
     }
   }
 
   /** This member does not lead any more, or stops. */
   stop(): void {
-    this.#round++;
+    this.#generation++;
     for (const transfer of this.#transfers.values()) this.#end(transfer, false);
-    for (const to of this.#pausing.keys()) this.#resume(to);
+    for (const to of this.#paused.keys()) this.#endPause(to);
   }
 
   /** What was sent and not acknowledged may be lost. */
-  #doubt(transfer: Transfer): void {
+  #handleAckTimeout(transfer: Transfer): void {
     if (transfer.sent === transfer.acked) return;
     transfer.sent = transfer.acked;
     transfer.isSlow = true;
     transfer.window = 1;
-    transfer.patience = Math.min(2 * transfer.patience, MOST_PATIENCE);
+    transfer.timeoutFactor = Math.min(2 * transfer.timeoutFactor, MAX_TIMEOUT_FACTOR);
   }
 
   #pump(transfer: Transfer): void {
-    if (transfer.reading || transfer.over) return;
+    if (transfer.reading || transfer.isFinished) return;
     const finished = transfer.sent >= transfer.reader.size && transfer.reader.size > 0;
     if (finished || transfer.sent - transfer.acked >= transfer.window * this.#chunkBytes) return;
     transfer.reading = true;
@@ -208,7 +208,7 @@ export class SnapshotSender {
     transfer.reader.read(offset, this.#chunkBytes).then(
       (content) => {
         transfer.reading = false;
-        if (transfer.over) return;
+        if (transfer.isFinished) return;
         if (transfer.sent !== offset) return this.#pump(transfer);
         const { meta, size } = transfer.reader;
         if (!this.#send(transfer.to, encodeChunk({ meta, size, offset, content }))) return;
@@ -219,7 +219,7 @@ export class SnapshotSender {
       (error: unknown) => {
         transfer.reading = false;
         // The file was closed under the read.
-        if (transfer.over) return;
+        if (transfer.isFinished) return;
         this.#logger.error({ error: String(error) }, `cannot read the snapshot to send it: ${String(error)}`);
         this.#unreadable();
         this.#pause(transfer);
@@ -228,30 +228,30 @@ export class SnapshotSender {
   }
 
   #end(transfer: Transfer, ok: boolean): void {
-    if (transfer.over) return;
-    this.#leave(transfer, ok);
+    if (transfer.isFinished) return;
+    this.#removeTransfer(transfer, ok);
     this.#sent(transfer.to, transfer.reader.meta.index, ok);
   }
 
   /** It failed, but that is told only when it may be tried again. */
   #pause(transfer: Transfer): void {
     const { to, reader } = transfer;
-    this.#leave(transfer, false);
-    const timer = this.#clock.after(PAUSE_AFTER_REFUSAL * this.#resendMs, () => this.#resume(to));
-    this.#pausing.set(to, { index: reader.meta.index, timer });
+    this.#removeTransfer(transfer, false);
+    const timer = this.#clock.after(RETRY_PAUSE_FACTOR * this.#resendMs, () => this.#endPause(to));
+    this.#paused.set(to, { index: reader.meta.index, timer });
   }
 
-  #resume(to: MemberId): void {
-    const pause = this.#pausing.get(to);
+  #endPause(to: MemberId): void {
+    const pause = this.#paused.get(to);
     if (pause === undefined) return;
     pause.timer.cancel();
-    this.#pausing.delete(to);
+    this.#paused.delete(to);
     this.#sent(to, pause.index, false);
   }
 
-  #leave(transfer: Transfer, ok: boolean): void {
-    transfer.ended?.(ok);
-    transfer.over = true;
+  #removeTransfer(transfer: Transfer, ok: boolean): void {
+    transfer.onEnded?.(ok);
+    transfer.isFinished = true;
     this.#transfers.delete(transfer.to);
     this.#close(transfer.reader);
   }
@@ -263,6 +263,6 @@ export class SnapshotSender {
   }
 }
 
-function isOf(ack: SnapshotAck, meta: SnapshotMeta): boolean {
+function isAckFor(ack: SnapshotAck, meta: SnapshotMeta): boolean {
   return ack.index === meta.index && ack.epoch === meta.epoch;
 }

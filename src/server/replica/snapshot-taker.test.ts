@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { benchClock } from "../../simulator/virtual/testing/test-clock.ts";
+import { createTestClock } from "../../simulator/virtual/testing/test-clock.ts";
 import type { Timeline } from "../../simulator/virtual/timeline.ts";
 import { emptyMembership } from "../consensus/membership.ts";
 import { Keyspace, type KeyspaceImage } from "../state-machine/keyspace.ts";
@@ -10,7 +10,7 @@ import { MemoryDisk, MemoryStorage } from "./testing/memory-storage.ts";
 
 const meta = { index: 5, epoch: 1, membership: emptyMembership };
 
-function taker(usage: LogUsage = { stateBytes: 0, changes: 0, heldBytes: 0 }): {
+function setup(usage: LogUsage = { stateBytes: 0, changes: 0, heldBytes: 0 }): {
   taker: SnapshotTaker;
   timeline: Timeline;
   disk: MemoryDisk;
@@ -20,8 +20,8 @@ function taker(usage: LogUsage = { stateBytes: 0, changes: 0, heldBytes: 0 }): {
   const disk = new MemoryDisk();
   const taken: number[] = [];
   const failures: Error[] = [];
-  const { clock, timeline } = benchClock();
-  const made = new SnapshotTaker({
+  const { clock, timeline } = createTestClock();
+  const snapshotTaker = new SnapshotTaker({
     clock,
     storage: new MemoryStorage(disk, clock, () => {}),
     policy: { entries: 10, bytes: 1000, deferredBytes: 9000 },
@@ -30,7 +30,7 @@ function taker(usage: LogUsage = { stateBytes: 0, changes: 0, heldBytes: 0 }): {
     taken: ({ index }) => taken.push(index),
     failed: (error) => failures.push(error),
   });
-  return { taker: made, timeline, disk, taken, failures };
+  return { taker: snapshotTaker, timeline, disk, taken, failures };
 }
 
 /** An image whose second chunk throws, if `error` is given; counts how often it was let go. */
@@ -52,21 +52,21 @@ function image(error: Error | null): KeyspaceImage & { released: number } {
 }
 
 test("it is time for a snapshot after enough entries, or enough bytes", () => {
-  const { taker: byEntries } = taker();
+  const { taker: byEntries } = setup();
   for (let i = 0; i < 9; i++) byEntries.applied(1, 1);
   assert.equal(byEntries.due, false);
   byEntries.applied(1, 1);
   assert.equal(byEntries.due, true);
-  const { taker: byBytes } = taker();
+  const { taker: byBytes } = setup();
   byBytes.applied(1, 1000);
   assert.equal(byBytes.due, true);
 });
 
 test("a snapshot is deferred only while the log is quick to replay and not held in memory", () => {
   const dueAt = (usage: Partial<LogUsage>): number => {
-    const { taker: it } = taker({ stateBytes: 500, changes: 0, heldBytes: 0, ...usage });
+    const { taker: snapshotTaker } = setup({ stateBytes: 500, changes: 0, heldBytes: 0, ...usage });
     let bytes = 0;
-    for (; !it.due; bytes += 100) it.applied(0, 100);
+    for (; !snapshotTaker.due; bytes += 100) snapshotTaker.applied(0, 100);
     return bytes;
   };
   const cases = [{}, { stateBytes: 5000 }, { stateBytes: 10 }, { heldBytes: 1000 }, { changes: 200_000 }];
@@ -74,13 +74,13 @@ test("a snapshot is deferred only while the log is quick to replay and not held 
 });
 
 test("a snapshot is published whole, and the image let go", async () => {
-  const { taker: it, disk, taken } = taker();
+  const { taker: snapshotTaker, disk, taken } = setup();
   const whole = image(null);
-  it.take(meta, whole);
-  assert.equal(it.busy, true);
-  await it.stop().catch(() => {});
+  snapshotTaker.take(meta, whole);
+  assert.equal(snapshotTaker.busy, true);
+  await snapshotTaker.stop().catch(() => {});
   // Stopping gives it up; without that it is taken.
-  const again = taker();
+  const again = setup();
   again.taker.take(meta, whole);
   while (again.taker.busy) await Promise.resolve();
   assert.deepEqual([again.taken, again.disk.snapshot?.content.length], [[5], 200]);
@@ -89,26 +89,26 @@ test("a snapshot is published whole, and the image let go", async () => {
 });
 
 test("an image that writes have overtaken is no failure: a newer one is due at once", async () => {
-  const { taker: it, disk, taken, failures } = taker();
+  const { taker: snapshotTaker, disk, taken, failures } = setup();
   const overtaken = image(new QuorateError("IMAGE_OVERTAKEN", GrpcStatus.aborted, "too much was superseded"));
-  it.take(meta, overtaken);
-  while (it.busy) await Promise.resolve();
+  snapshotTaker.take(meta, overtaken);
+  while (snapshotTaker.busy) await Promise.resolve();
   assert.deepEqual([taken, failures, disk.snapshot, overtaken.released], [[], [], null, 1]);
-  assert.equal(it.due, true);
+  assert.equal(snapshotTaker.due, true);
 });
 
 test("a full disk is no failure: it is tried again after a while", async () => {
-  const { taker: it, timeline, taken, failures } = taker();
-  it.take(meta, image(new QuorateError("DISK_FULL", GrpcStatus.resourceExhausted, "no room")));
-  while (it.busy) await Promise.resolve();
-  assert.deepEqual([taken, failures, it.due], [[], [], false]);
+  const { taker: snapshotTaker, timeline, taken, failures } = setup();
+  snapshotTaker.take(meta, image(new QuorateError("DISK_FULL", GrpcStatus.resourceExhausted, "no room")));
+  while (snapshotTaker.busy) await Promise.resolve();
+  assert.deepEqual([taken, failures, snapshotTaker.due], [[], [], false]);
   await timeline.run(10_000);
-  assert.equal(it.due, true);
+  assert.equal(snapshotTaker.due, true);
 });
 
 test("anything else that goes wrong is told, with nothing published", async () => {
-  const { taker: it, disk, failures } = taker();
-  it.take(meta, image(new Error("disk gone")));
-  while (it.busy) await Promise.resolve();
+  const { taker: snapshotTaker, disk, failures } = setup();
+  snapshotTaker.take(meta, image(new Error("disk gone")));
+  while (snapshotTaker.busy) await Promise.resolve();
   assert.deepEqual([failures.map(({ message }) => message), disk.snapshot], [["disk gone"], null]);
 });

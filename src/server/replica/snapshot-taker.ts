@@ -13,13 +13,13 @@ import type { SnapshotTarget } from "./timed-snapshots.ts";
 const SNAPSHOT_CHUNK_BYTES: number = 128 << 10;
 
 /** Reasons to give a snapshot up and try again: writes outran it (a newer image, at once), or the disk is full. */
-const PAUSE_MS: ReadonlyMap<string, number> = new Map([
+const RETRY_DELAYS_MS: ReadonlyMap<string, number> = new Map([
   ["IMAGE_OVERTAKEN", 0],
   ["DISK_FULL", 10_000],
 ]);
 
 /** A deferred snapshot is due when the log is this many times the size of the state, */
-const LOG_PER_STATE = 8;
+const MAX_LOG_TO_STATE_RATIO = 8;
 /** or when a restart would have to replay this many changes. */
 const MAX_DEFERRED_CHANGES = 200_000;
 
@@ -42,15 +42,15 @@ export interface SnapshotPolicy {
 }
 
 export class SnapshotTaker {
-  #sinceEntries = 0;
-  #sinceBytes = 0;
-  #lastBytes = 0;
+  #entriesSinceSnapshot = 0;
+  #bytesSinceSnapshot = 0;
+  #lastSnapshotBytes = 0;
   /** `LogUsage.changes` at the last snapshot, and the `#sinceBytes` at which to look at the usage again. */
   #changesBefore = 0;
   #deferredUntil = 0;
   readonly #usage: (() => LogUsage) | undefined;
   /** When to try again, after the last one was given up. */
-  #againAt = Number.POSITIVE_INFINITY;
+  #retryAt = Number.POSITIVE_INFINITY;
   #taking: Promise<void> | null = null;
   #stopped = false;
   readonly #clock: Clock;
@@ -84,19 +84,22 @@ export class SnapshotTaker {
 
   /** Neither taking a snapshot nor pausing after one that was aborted. */
   get isReady(): boolean {
-    return !this.busy && (this.#againAt === Number.POSITIVE_INFINITY || this.#clock.now() >= this.#againAt);
+    return !this.busy && (this.#retryAt === Number.POSITIVE_INFINITY || this.#clock.now() >= this.#retryAt);
   }
 
   applied(entries: number, bytes: number): void {
-    this.#sinceEntries += entries;
-    this.#sinceBytes += bytes;
-    this.#deferIfCheap(this.#sinceBytes - bytes);
+    this.#entriesSinceSnapshot += entries;
+    this.#bytesSinceSnapshot += bytes;
+    this.#deferIfCheap(this.#bytesSinceSnapshot - bytes);
   }
 
   get due(): boolean {
     const { entries, bytes } = this.#policy;
-    if (this.#clock.now() >= this.#againAt) return true;
-    return this.#sinceEntries >= entries || this.#sinceBytes >= Math.max(bytes, this.#lastBytes, this.#deferredUntil);
+    if (this.#clock.now() >= this.#retryAt) return true;
+    return (
+      this.#entriesSinceSnapshot >= entries ||
+      this.#bytesSinceSnapshot >= Math.max(bytes, this.#lastSnapshotBytes, this.#deferredUntil)
+    );
   }
 
   /**
@@ -106,21 +109,25 @@ export class SnapshotTaker {
    */
   #deferIfCheap(before: number): void {
     const { bytes, deferredBytes = 0 } = this.#policy;
-    const usual = Math.max(bytes, this.#lastBytes);
-    const limit = Math.max(usual, this.#deferredUntil);
-    if (this.#usage === undefined || before >= limit || this.#sinceBytes < limit) return;
+    const threshold = Math.max(bytes, this.#lastSnapshotBytes);
+    const limit = Math.max(threshold, this.#deferredUntil);
+    if (this.#usage === undefined || before >= limit || this.#bytesSinceSnapshot < limit) return;
     const { stateBytes, changes, heldBytes } = this.#usage();
-    if (heldBytes >= usual || changes - this.#changesBefore >= MAX_DEFERRED_CHANGES) return;
-    this.#deferredUntil = Math.min(this.#sinceBytes + bytes / 4, deferredBytes, LOG_PER_STATE * stateBytes);
+    if (heldBytes >= threshold || changes - this.#changesBefore >= MAX_DEFERRED_CHANGES) return;
+    this.#deferredUntil = Math.min(
+      this.#bytesSinceSnapshot + bytes / 4,
+      deferredBytes,
+      MAX_LOG_TO_STATE_RATIO * stateBytes,
+    );
   }
 
   /** A snapshot from elsewhere was installed: the count starts anew. */
   reset(): void {
-    this.#sinceEntries = 0;
-    this.#sinceBytes = 0;
+    this.#entriesSinceSnapshot = 0;
+    this.#bytesSinceSnapshot = 0;
     this.#deferredUntil = 0;
     this.#changesBefore = this.#usage?.().changes ?? 0;
-    this.#againAt = Number.POSITIVE_INFINITY;
+    this.#retryAt = Number.POSITIVE_INFINITY;
   }
 
   /** Begins one of `image`, which is the state right after the entry at `meta`. No effect while one is being taken. */
@@ -128,7 +135,7 @@ export class SnapshotTaker {
     if (this.#taking !== null || this.#stopped) return image.release();
     this.reset();
     this.#taking = this.#write(meta, image)
-      .catch((error: unknown) => this.#giveUp(meta, error))
+      .catch((error: unknown) => this.#handleFailure(meta, error))
       .finally(() => {
         image.release();
         this.#taking = null;
@@ -149,7 +156,7 @@ export class SnapshotTaker {
     if (this.#stopped) return await writer.abort();
     const bytes = writer.offset;
     await writer.commit();
-    this.#lastBytes = bytes;
+    this.#lastSnapshotBytes = bytes;
     this.#logger.info(
       { index: meta.index, epoch: meta.epoch, bytes },
       `wrote snapshot at index ${meta.index}, ${bytes} bytes`,
@@ -158,10 +165,10 @@ export class SnapshotTaker {
   }
 
   /** What time can mend is tried again; the log keeps what the snapshot would have covered. */
-  #giveUp(meta: SnapshotMeta, error: unknown): void {
-    const pauseMs = error instanceof QuorateError ? (PAUSE_MS.get(error.code) ?? null) : null;
+  #handleFailure(meta: SnapshotMeta, error: unknown): void {
+    const pauseMs = error instanceof QuorateError ? (RETRY_DELAYS_MS.get(error.code) ?? null) : null;
     if (pauseMs === null) return this.#failed(isError(error) ? error : new Error(String(error)));
-    this.#againAt = this.#clock.now() + pauseMs;
+    this.#retryAt = this.#clock.now() + pauseMs;
     this.#logger.warn({ index: meta.index }, `aborted the snapshot at index ${meta.index}: ${String(error)}`);
   }
 

@@ -18,7 +18,7 @@ import { timedSnapshots } from "./timed-snapshots.ts";
 /** What an entry costs in memory beside its data, about. Bytes. */
 const ENTRY_OVERHEAD_BYTES = 128;
 /** The share of `maxStateBytes` that images may retain even if the keyspace is full. */
-const ALWAYS_RETAINED = 1 / 8;
+const ALWAYS_RETAINED_FRACTION = 1 / 8;
 
 export interface SnapshotPorts {
   /** Bytes of an entry the engine holds; 0 if it holds none there. */
@@ -40,7 +40,7 @@ export class Snapshots {
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
   /** A peer needs one that is newer than the newest. The next entry that is applied brings it about. */
-  #wanted = false;
+  #isSnapshotRequested = false;
   /** Peers whose snapshot is not taken yet, and the lowest index that it may have. */
   readonly #waiting = new Map<MemberId, number>();
 
@@ -77,7 +77,7 @@ export class Snapshots {
         step({ type: "snapshotSent", to, index, ok });
       },
       unreadable: () => {
-        this.#wanted = true;
+        this.#isSnapshotRequested = true;
       },
     });
     this.#receiver = new SnapshotReceiver({
@@ -125,7 +125,7 @@ export class Snapshots {
     const { maxStateBytes = Number.POSITIVE_INFINITY } = this.#options;
     const keyspace = this.#ports.keyspace();
     const { pinnedBytes } = keyspace;
-    if (pinnedBytes <= maxStateBytes * ALWAYS_RETAINED) return true;
+    if (pinnedBytes <= maxStateBytes * ALWAYS_RETAINED_FRACTION) return true;
     if (keyspace.liveBytes + keyspace.historyBytes + pinnedBytes <= maxStateBytes) return true;
     if (this.#taker.busy) return false;
     keyspace.releaseImages();
@@ -152,12 +152,12 @@ export class Snapshots {
   /** The engine wants `to` to get one of at least `index`. */
   send(to: MemberId, index: number): void {
     this.#waiting.delete(to);
-    this.#sender.begin(to, index).then((begun) => {
-      if (begun) return;
+    this.#sender.begin(to, index).then((started) => {
+      if (started) return;
       // None is new enough: take one, and send it at the first tick after that.
       this.#waiting.set(to, index);
       if (!this.#taker.isReady) return;
-      this.#wanted = true;
+      this.#isSnapshotRequested = true;
       this.#takeIfDue();
     }, this.#ports.failed);
   }
@@ -177,8 +177,8 @@ export class Snapshots {
   #takeIfDue(): void {
     const { meta, freeze } = this.#ports.applied();
     if (this.#receiver.busy || this.#taker.busy || meta.index === 0 || this.#ports.isWithinEntry()) return;
-    if (!this.#wanted && !this.#taker.due) return;
-    this.#wanted = false;
+    if (!this.#isSnapshotRequested && !this.#taker.due) return;
+    this.#isSnapshotRequested = false;
     this.#taker.take(meta, freeze());
   }
 
@@ -192,7 +192,7 @@ export class Snapshots {
   }
 
   #taken(snapshot: SnapshotMeta, bytes: number): void {
-    this.#ports.step({ type: "compact", snapshot, upTo: this.#keepBehind(snapshot.index, bytes) });
+    this.#ports.step({ type: "compact", snapshot, upTo: this.#compactionIndex(snapshot.index, bytes) });
     this.#release(snapshot.index);
   }
 
@@ -201,16 +201,16 @@ export class Snapshots {
    * that gets a snapshot while the next one is taken would need that one, too, and never arrive. But entries of more bytes
    * than the new snapshot are no shorter way.
    */
-  #keepBehind(index: number, snapshotBytes: number): number {
+  #compactionIndex(index: number, snapshotBytes: number): number {
     const { catchUpEntries, catchUpBytes } = this.#options;
-    const usual = this.#walkBack(index, index - catchUpEntries, catchUpBytes);
-    const needed = this.#neededBehind();
-    if (needed >= usual) return usual;
-    return this.#walkBack(index, needed, Math.max(catchUpBytes, snapshotBytes)) === needed ? needed : usual;
+    const defaultIndex = this.#walkBack(index, index - catchUpEntries, catchUpBytes);
+    const needed = this.#minPeerIndex();
+    if (needed >= defaultIndex) return defaultIndex;
+    return this.#walkBack(index, needed, Math.max(catchUpBytes, snapshotBytes)) === needed ? needed : defaultIndex;
   }
 
   /** The index behind which a member needs entries: it holds what is before, or gets a snapshot of it. Infinity: none does. */
-  #neededBehind(): number {
+  #minPeerIndex(): number {
     const { firstIndex, peers } = this.#ports.status();
     const reached = new Map(this.#sender.sending());
     for (const [id, { active, state, match }] of peers) if (active && state === "replicate") reached.set(id, match);
@@ -219,15 +219,15 @@ export class Snapshots {
   }
 
   /** From `index` back to `least`, but not over more than so many bytes of entries. */
-  #walkBack(index: number, least: number, maxBytes: number): number {
+  #walkBack(index: number, minIndex: number, maxBytes: number): number {
     let bytes = 0;
-    let behind = index;
-    while (behind > Math.max(0, least)) {
-      bytes += this.#ports.entryBytes(behind) + ENTRY_OVERHEAD_BYTES;
+    let current = index;
+    while (current > Math.max(0, minIndex)) {
+      bytes += this.#ports.entryBytes(current) + ENTRY_OVERHEAD_BYTES;
       if (bytes > maxBytes) break;
-      behind--;
+      current--;
     }
-    return behind;
+    return current;
   }
 
   #release(index: number): void {

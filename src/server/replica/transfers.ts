@@ -5,14 +5,14 @@ import type { QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { Refusal, Status } from "../consensus/engine.ts";
 
-interface Wish {
+interface TransferRequest {
   readonly timer: Scheduled;
   readonly resolve: () => void;
   readonly reject: (error: QuorateError) => void;
 }
 
 export class Transfers {
-  readonly #wishes = new Map<number, Wish>();
+  readonly #requests = new Map<number, TransferRequest>();
   readonly #clock: Clock;
   readonly #self: MemberId;
 
@@ -24,31 +24,31 @@ export class Transfers {
   add(id: number, timeoutMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => this.#end(id, etcdErrors.timeout()));
-      this.#wishes.set(id, { timer, resolve, reject });
+      this.#requests.set(id, { timer, resolve, reject });
     });
   }
 
   refused(id: number, reason: Refusal): boolean {
-    if (!this.#wishes.has(id)) return false;
+    if (!this.#requests.has(id)) return false;
     this.#end(id, reason === "not leader" ? etcdErrors.notLeader() : etcdErrors.badLeaderTransferee());
     return true;
   }
 
   statusChanged({ leader }: Status): void {
     if (leader === 0n || leader === this.#self) return;
-    for (const id of this.#wishes.keys()) this.#end(id, null);
+    for (const id of this.#requests.keys()) this.#end(id, null);
   }
 
   stop(): void {
-    for (const id of this.#wishes.keys()) this.#end(id, etcdErrors.serverStopped());
+    for (const id of this.#requests.keys()) this.#end(id, etcdErrors.serverStopped());
   }
 
   #end(id: number, error: QuorateError | null): void {
-    const wish = this.#wishes.get(id);
-    if (wish === undefined) return;
-    this.#wishes.delete(id);
-    wish.timer.cancel();
-    if (error === null) wish.resolve();
-    else wish.reject(error);
+    const request = this.#requests.get(id);
+    if (request === undefined) return;
+    this.#requests.delete(id);
+    request.timer.cancel();
+    if (error === null) request.resolve();
+    else request.reject(error);
   }
 }

@@ -31,7 +31,10 @@ export class Alarms implements AlarmRegistry {
 
   /** One that is active stays so. `none` is no alarm. */
   activate(memberId: bigint, alarm: number): void {
-    if (alarm === AlarmType.none || this.#active.some((one) => one.alarm === alarm && one.memberId === memberId))
+    if (
+      alarm === AlarmType.none ||
+      this.#active.some((active) => active.alarm === alarm && active.memberId === memberId)
+    )
       return;
     this.#active = [...this.#active, { memberId, alarm }].sort(
       (a, b) => a.alarm - b.alarm || (a.memberId < b.memberId ? -1 : 1),
@@ -40,6 +43,6 @@ export class Alarms implements AlarmRegistry {
 
   /** One that is not active is no error. */
   deactivate(memberId: bigint, alarm: number): void {
-    this.#active = this.#active.filter((one) => one.alarm !== alarm || one.memberId !== memberId);
+    this.#active = this.#active.filter((active) => active.alarm !== alarm || active.memberId !== memberId);
   }
 }

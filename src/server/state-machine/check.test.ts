@@ -4,11 +4,18 @@ import type { Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } f
 import { NO_RANGE } from "../../shared/wire/request-codec.ts";
 import { checkDeleteRangeRequest, checkPutRequest, checkRangeRequest, checkTxnRequest } from "./check.ts";
 
-const NO_PUT: PutRequest = { key: "k", value: "", lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
-const NO_TXN: TxnRequest = { compare: [], success: [], failure: [] };
+const DEFAULT_PUT: PutRequest = {
+  key: "k",
+  value: "",
+  lease: 0n,
+  prevKv: false,
+  ignoreValue: false,
+  ignoreLease: false,
+};
+const EMPTY_TXN: TxnRequest = { compare: [], success: [], failure: [] };
 
 function put(key: string): RequestOp {
-  return { type: "put", request: { ...NO_PUT, key } };
+  return { type: "put", request: { ...DEFAULT_PUT, key } };
 }
 
 function del(key: string, rangeEnd = ""): RequestOp {
@@ -21,7 +28,7 @@ function range(key: string): RequestOp {
 }
 
 function txn(success: RequestOp[], failure: RequestOp[] = []): RequestOp {
-  return { type: "txn", request: { ...NO_TXN, success, failure } };
+  return { type: "txn", request: { ...EMPTY_TXN, success, failure } };
 }
 
 function compare(key: string): Compare {
@@ -54,10 +61,10 @@ test("ranges, puts and deletions need a key, and say what is contradictory", () 
     ["INVALID_SORT_OPTION", () => checkRangeRequest({ ...NO_RANGE, key: "k", sortOrder: 3 })],
     ["INVALID_SORT_OPTION", () => checkRangeRequest({ ...NO_RANGE, key: "k", sortTarget: -1 })],
     ["INVALID_SORT_OPTION", () => checkRangeRequest({ ...NO_RANGE, key: "k", sortTarget: 5 })],
-    ["ok", () => checkPutRequest({ ...NO_PUT, ignoreValue: true, ignoreLease: true })],
-    ["KEY_NOT_PROVIDED", () => checkPutRequest({ ...NO_PUT, key: "", ignoreValue: true, value: "v" })],
-    ["VALUE_PROVIDED", () => checkPutRequest({ ...NO_PUT, ignoreValue: true, value: "v" })],
-    ["LEASE_PROVIDED", () => checkPutRequest({ ...NO_PUT, ignoreLease: true, lease: 1n })],
+    ["ok", () => checkPutRequest({ ...DEFAULT_PUT, ignoreValue: true, ignoreLease: true })],
+    ["KEY_NOT_PROVIDED", () => checkPutRequest({ ...DEFAULT_PUT, key: "", ignoreValue: true, value: "v" })],
+    ["VALUE_PROVIDED", () => checkPutRequest({ ...DEFAULT_PUT, ignoreValue: true, value: "v" })],
+    ["LEASE_PROVIDED", () => checkPutRequest({ ...DEFAULT_PUT, ignoreLease: true, lease: 1n })],
     ["ok", () => checkDeleteRangeRequest({ key: "\0", rangeEnd: "\0", prevKv: false })],
     ["KEY_NOT_PROVIDED", () => checkDeleteRangeRequest({ key: "", rangeEnd: "\0", prevKv: false })],
   ];
@@ -67,7 +74,7 @@ test("ranges, puts and deletions need a key, and say what is contradictory", () 
 test("operations are limited by the largest of the three lists; inner transactions get what is left", () => {
   const many = (count: number): RequestOp[] => Array.from({ length: count }, () => range("k"));
   const compares = (count: number): Compare[] => Array.from({ length: count }, () => compare("k"));
-  const check = (request: Partial<TxnRequest>): string => code(() => checkTxnRequest({ ...NO_TXN, ...request }, 10));
+  const check = (request: Partial<TxnRequest>): string => code(() => checkTxnRequest({ ...EMPTY_TXN, ...request }, 10));
   assert.equal(check({ compare: compares(10), success: many(10), failure: many(10) }), "ok");
   assert.equal(check({ compare: compares(11) }), "TOO_MANY_OPS");
   assert.equal(check({ success: many(11) }), "TOO_MANY_OPS");
@@ -79,7 +86,8 @@ test("operations are limited by the largest of the three lists; inner transactio
 });
 
 test("operations inside a transaction are checked like those outside, in etcd's order", () => {
-  const check = (request: Partial<TxnRequest>): string => code(() => checkTxnRequest({ ...NO_TXN, ...request }, 128));
+  const check = (request: Partial<TxnRequest>): string =>
+    code(() => checkTxnRequest({ ...EMPTY_TXN, ...request }, 128));
   assert.equal(check({ compare: [compare("")] }), "KEY_NOT_PROVIDED");
   assert.equal(check({ success: [put("")] }), "KEY_NOT_PROVIDED");
   assert.equal(check({ failure: [del("")] }), "KEY_NOT_PROVIDED");
@@ -123,8 +131,8 @@ test("no way through a transaction may put a key twice, or put what it deletes",
   ];
   for (const [index, [expected, ops]] of table.entries()) {
     for (const request of [
-      { ...NO_TXN, success: ops },
-      { ...NO_TXN, failure: ops },
+      { ...EMPTY_TXN, success: ops },
+      { ...EMPTY_TXN, failure: ops },
     ]) {
       assert.equal(
         code(() => checkTxnRequest(request, 128)),
@@ -135,7 +143,7 @@ test("no way through a transaction may put a key twice, or put what it deletes",
   }
   // The two lists of one transaction never meet.
   assert.equal(
-    code(() => checkTxnRequest({ ...NO_TXN, success: [put("a")], failure: [put("a"), del("b")] }, 128)),
+    code(() => checkTxnRequest({ ...EMPTY_TXN, success: [put("a")], failure: [put("a"), del("b")] }, 128)),
     "ok",
   );
 });

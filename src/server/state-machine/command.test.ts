@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { encodePutRequest } from "../../shared/wire/kv-codec.ts";
 import { type Command, CommandKind, decodeCommand, encodeCommand, rawCommand } from "./command.ts";
 import { command as generated } from "./testing/arbitraries.ts";
-import { NO_PUT } from "./testing/driver.ts";
+import { DEFAULT_PUT } from "./testing/driver.ts";
 
 const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
 const uint64 = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
@@ -56,12 +56,12 @@ test("a command comes back as it was written", () => {
 });
 
 test("a client's bytes are carried unchanged behind one byte for the kind", () => {
-  const request = encodePutRequest({ ...NO_PUT, key: "key", value: "value" });
+  const request = encodePutRequest({ ...DEFAULT_PUT, key: "key", value: "value" });
   const raw = rawCommand(CommandKind.put, request);
   assert.equal(raw[0], 1);
   assert.deepEqual(new Uint8Array(raw.subarray(1)), new Uint8Array(request));
   assert.deepEqual(
-    new Uint8Array(encodeCommand({ type: "put", request: { ...NO_PUT, key: "key", value: "value" } })),
+    new Uint8Array(encodeCommand({ type: "put", request: { ...DEFAULT_PUT, key: "key", value: "value" } })),
     new Uint8Array(raw),
   );
 });

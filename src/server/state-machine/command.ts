@@ -90,19 +90,19 @@ export type Command =
   | { readonly type: "auth"; readonly change: AuthChange };
 
 /** For whom a command is: a user by name, the cluster itself, or null: who has not said. */
-export type Author = string | null;
+export type Principal = string | null;
 /** No user has this name. */
-export const CLUSTER: Author = "";
+export const CLUSTER: Principal = "";
 
 const SIGNATURE_BYTES = 3;
 const utf8 = new TextEncoder();
 /** A name that begins with a byte order mark is not the one without it. */
-const names = new TextDecoder("utf-8", { ignoreBOM: true });
+const nameDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** The command with the name of whom it is for. Members sign what they want themselves, and what users want. */
-export function signed(author: Author, command: Uint8Array): Uint8Array {
-  if (author === null) return command;
-  const name = utf8.encode(author);
+export function signed(principal: Principal, command: Uint8Array): Uint8Array {
+  if (principal === null) return command;
+  const name = utf8.encode(principal);
   const bytes = new Uint8Array(SIGNATURE_BYTES + name.length + command.length);
   bytes[0] = CommandKind.signed;
   bytes[1] = name.length & 0xff;
@@ -113,36 +113,36 @@ export function signed(author: Author, command: Uint8Array): Uint8Array {
 }
 
 /** What a member wants of the others on its own account. */
-export function ownCommand(command: Command): Uint8Array {
+export function clusterCommand(command: Command): Uint8Array {
   return signed(CLUSTER, encodeCommand(command));
 }
 
-export function authorOf(command: Uint8Array): Author {
+export function principalOf(command: Uint8Array): Principal {
   if (command[0] !== CommandKind.signed) return null;
-  return names.decode(command.subarray(SIGNATURE_BYTES, bodyAt(command)));
+  return nameDecoder.decode(command.subarray(SIGNATURE_BYTES, bodyOffset(command)));
 }
 
 /** A `CommandKind`, whoever it is for. */
 export function kindOf(command: Uint8Array): number | undefined {
-  return command[0] === CommandKind.signed ? command[bodyAt(command)] : command[0];
+  return command[0] === CommandKind.signed ? command[bodyOffset(command)] : command[0];
 }
 
-function bodyAt(command: Uint8Array): number {
+function bodyOffset(command: Uint8Array): number {
   return SIGNATURE_BYTES + (command[1] ?? 0) + ((command[2] ?? 0) << 8);
 }
 
 /** Commands share chunks, to save an allocation each. Not with responses, which a pending command would keep in memory. */
-const commands: Writer = new Writer();
+const commandWriter: Writer = new Writer();
 
 /** A command made from the bytes that a client sent. */
 export function rawCommand(
   kind: typeof CommandKind.put | typeof CommandKind.deleteRange | typeof CommandKind.txn,
   requestBytes: Uint8Array,
 ): Uint8Array {
-  commands.begin();
-  commands.raw(requestBytes);
-  commands.tag(kind);
-  return commands.finish();
+  commandWriter.begin();
+  commandWriter.raw(requestBytes);
+  commandWriter.tag(kind);
+  return commandWriter.finish();
 }
 
 export function encodeCommand(command: Command): Uint8Array {
@@ -154,11 +154,11 @@ export function encodeCommand(command: Command): Uint8Array {
     case "txn":
       return rawCommand(CommandKind.txn, encodeTxnRequest(command.request));
     default: {
-      commands.begin();
-      write(commands, command);
+      commandWriter.begin();
+      write(commandWriter, command);
       // The kind is written as a tag is: one byte.
-      commands.tag(CommandKind[command.type]);
-      return commands.finish();
+      commandWriter.tag(CommandKind[command.type]);
+      return commandWriter.finish();
     }
   }
 }
@@ -185,12 +185,12 @@ function write(w: Writer, command: SmallCommand): void {
       return;
     case "leaseCheckpoint":
       for (const { id, remainingTtl } of command.checkpoints.toReversed()) {
-        const mark = w.written;
+        const start = w.written;
         w.varint(remainingTtl);
         w.tag(0x10);
         w.varint64(id);
         w.tag(0x08);
-        w.lengthSince(mark);
+        w.lengthSince(start);
         w.tag(0x0a);
       }
       return;
@@ -283,7 +283,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
       return { type: "auth", change };
     }
     case CommandKind.signed: {
-      const body = bytes.subarray(bodyAt(bytes));
+      const body = bytes.subarray(bodyOffset(bytes));
       if (body[0] === CommandKind.signed) throw malformed("two signatures");
       return decodeCommand(body);
     }

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { History } from "./history.ts";
 import { type KeyRecord, makeRecord } from "./record.ts";
 
-interface Kept {
+interface ModelChange {
   readonly record: KeyRecord;
   readonly superseded: number;
 }
@@ -39,7 +39,7 @@ test("changes, sums and searches are those of a plain list, across blocks and dr
   fc.assert(
     fc.property(fc.array(step, { minLength: 3, maxLength: 20 }), (steps) => {
       const history = new History();
-      const all: Kept[] = [];
+      const all: ModelChange[] = [];
       let first = 0;
       let revision = 1;
       for (const each of steps) {
@@ -59,13 +59,13 @@ test("changes, sums and searches are those of a plain list, across blocks and dr
         } else {
           const at = Math.floor(revision * each.part);
           const upTo = (end: number): number => all.slice(0, end).reduce((sum, one) => sum + one.superseded, 0);
-          const kept = all.slice(first);
-          const behind = kept.findIndex((one) => one.record.modRevision >= at);
+          const retained = all.slice(first);
+          const behind = retained.findIndex((one) => one.record.modRevision >= at);
           assert.equal(history.indexOf(at), behind < 0 ? all.length : first + behind);
           const sumIndex = Math.max(first, all.filter((one) => one.record.modRevision <= at).length);
           assert.equal(history.supersededUpTo(at), upTo(sumIndex));
           assert.equal(history.superseded, upTo(all.length));
-          if (kept.length > 0) {
+          if (retained.length > 0) {
             const bytes = Math.floor(history.superseded * each.part);
             const found = all.findIndex((_, index) => index >= first && upTo(index + 1) >= bytes);
             const expected = (all[found] ?? all.at(-1))?.record.modRevision;

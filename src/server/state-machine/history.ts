@@ -21,7 +21,7 @@ const BLOCK_SIZE = 1 << BLOCK_BITS;
 const BLOCK_MASK = BLOCK_SIZE - 1;
 
 /** Stands where a dropped change was, so that its value is not kept in memory by the rest of its block. */
-const GONE: KeyRecord = makeTombstone("", 0, 0, null);
+const DROPPED: KeyRecord = makeTombstone("", 0, 0, null);
 
 interface Block {
   readonly records: KeyRecord[];
@@ -132,7 +132,7 @@ export class History {
       this.#base += blocks * BLOCK_SIZE;
     }
     const rest = index - this.#base;
-    if (rest > 0) this.#blocks[0]?.records.fill(GONE, Math.max(0, this.#first - this.#base), rest);
+    if (rest > 0) this.#blocks[0]?.records.fill(DROPPED, Math.max(0, this.#first - this.#base), rest);
     this.#first = index;
   }
 }

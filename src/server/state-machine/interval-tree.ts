@@ -23,7 +23,7 @@ interface Node<T extends object> {
   right: Node<T> | null;
   height: number;
   /** The furthest `to` in this subtree. */
-  furthest: IntervalEnd;
+  maxEnd: IntervalEnd;
 }
 
 export class IntervalTree<T extends object> {
@@ -71,7 +71,7 @@ export class IntervalTree<T extends object> {
   #insert(node: Node<T> | null, from: ByteString, to: IntervalEnd, value: T): Node<T> {
     if (node === null) {
       this.#nodes += 1;
-      return { from, to, group: value, left: null, right: null, height: 1, furthest: to };
+      return { from, to, group: value, left: null, right: null, height: 1, maxEnd: to };
     }
     const order = compare(from, to, node);
     if (order === 0) {
@@ -85,22 +85,22 @@ export class IntervalTree<T extends object> {
 }
 
 function stab<T extends object>(start: Node<T> | null, key: ByteString, visit: (value: T) => void): number {
-  let looked = 0;
+  let visited = 0;
   let node = start;
-  while (node !== null && reaches(node.furthest, key)) {
-    looked += 1;
+  while (node !== null && endsAfter(node.maxEnd, key)) {
+    visited += 1;
     if (node.from > key) {
       node = node.left;
       continue;
     }
-    looked += stab(node.left, key, visit);
-    if (reaches(node.to, key)) forEachInGroup(node.group, visit);
+    visited += stab(node.left, key, visit);
+    if (endsAfter(node.to, key)) forEachInGroup(node.group, visit);
     node = node.right;
   }
-  return looked;
+  return visited;
 }
 
-function reaches(to: IntervalEnd, key: ByteString): boolean {
+function endsAfter(to: IntervalEnd, key: ByteString): boolean {
   return to === null || to > key;
 }
 
@@ -133,12 +133,12 @@ function unlink<T extends object>(node: Node<T> | null, from: ByteString, to: In
 }
 
 function balance<T extends object>(node: Node<T>): Node<T> {
-  const lean = height(node.left) - height(node.right);
-  if (lean > 1 && node.left !== null) {
+  const balanceFactor = height(node.left) - height(node.right);
+  if (balanceFactor > 1 && node.left !== null) {
     if (height(node.left.left) < height(node.left.right)) node.left = rotateLeft(node.left);
     return rotateRight(node);
   }
-  if (lean < -1 && node.right !== null) {
+  if (balanceFactor < -1 && node.right !== null) {
     if (height(node.right.right) < height(node.right.left)) node.right = rotateRight(node.right);
     return rotateLeft(node);
   }
@@ -164,10 +164,10 @@ function rotateRight<T extends object>(node: Node<T>): Node<T> {
 function refresh<T extends object>(node: Node<T>): Node<T> {
   const { left, right } = node;
   node.height = 1 + Math.max(height(left), height(right));
-  let furthest = node.to;
-  if (left !== null) furthest = further(furthest, left.furthest);
-  if (right !== null) furthest = further(furthest, right.furthest);
-  node.furthest = furthest;
+  let maxEnd = node.to;
+  if (left !== null) maxEnd = laterEnd(maxEnd, left.maxEnd);
+  if (right !== null) maxEnd = laterEnd(maxEnd, right.maxEnd);
+  node.maxEnd = maxEnd;
   return node;
 }
 
@@ -175,7 +175,7 @@ function height(node: { readonly height: number } | null): number {
   return node === null ? 0 : node.height;
 }
 
-function further(a: IntervalEnd, b: IntervalEnd): IntervalEnd {
+function laterEnd(a: IntervalEnd, b: IntervalEnd): IntervalEnd {
   if (a === null || b === null) return null;
   return a > b ? a : b;
 }

@@ -15,9 +15,9 @@ test("a key is in the set exactly if one of the added intervals holds it", () =>
       for (const { from, to } of others) other.add(from, to);
       intervals.addAll(other);
       for (let n = 39; n < 83; n++) {
-        const one = String.fromCharCode(n);
-        const expected = [...own, ...others].some(({ from, to }) => one >= from && (to === null || one < to));
-        assert.equal(intervals.has(one), expected, one);
+        const probe = String.fromCharCode(n);
+        const expected = [...own, ...others].some(({ from, to }) => probe >= from && (to === null || probe < to));
+        assert.equal(intervals.has(probe), expected, probe);
       }
     }),
   );
@@ -28,16 +28,16 @@ test("a range is in the set exactly if each of its keys is", () => {
   fc.assert(
     fc.property(fc.array(interval, { maxLength: 12 }), interval, (all, { from, to }) => {
       const intervals = new KeyIntervals();
-      for (const one of all) intervals.add(one.from, one.to);
+      for (const added of all) intervals.add(added.from, added.to);
       const within = [from];
       // Behind the last key that intervals end at all are alike.
       for (let n = 40; n < 83; n++) {
-        const one = String.fromCharCode(n);
-        if (one >= from && (to === null || one < to)) within.push(one);
+        const probe = String.fromCharCode(n);
+        if (probe >= from && (to === null || probe < to)) within.push(probe);
       }
       assert.equal(
         intervals.hasAll(from, to),
-        within.every((one) => intervals.has(one)),
+        within.every((probe) => intervals.has(probe)),
       );
     }),
   );

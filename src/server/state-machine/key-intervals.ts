@@ -20,7 +20,7 @@ export class KeyIntervals {
   add(from: ByteString, to: ByteString | null): void {
     if (to !== null && to <= from) return;
     // All that touch the new one become one with it.
-    let first = this.#behind(from);
+    let first = this.#firstIndexAfter(from);
     const before = this.#before(first);
     if (before !== undefined && (before.to === null || before.to >= from)) first--;
     const merged: Interval = { from, to };
@@ -38,13 +38,13 @@ export class KeyIntervals {
   }
 
   has(key: ByteString): boolean {
-    const interval = this.#before(this.#behind(key));
+    const interval = this.#before(this.#firstIndexAfter(key));
     return interval !== undefined && (interval.to === null || key < interval.to);
   }
 
   /** Whether all keys with `from` <= key < `to` (null: no end) are in it; `from` always counts among them. */
   hasAll(from: ByteString, to: ByteString | null): boolean {
-    const interval = this.#before(this.#behind(from));
+    const interval = this.#before(this.#firstIndexAfter(from));
     if (interval === undefined) return false;
     return interval.to === null || (from < interval.to && to !== null && to <= interval.to);
   }
@@ -55,7 +55,7 @@ export class KeyIntervals {
   }
 
   /** Index of the first interval that begins behind `key`. */
-  #behind(key: ByteString): number {
+  #firstIndexAfter(key: ByteString): number {
     let low = 0;
     let high = this.#intervals.length;
     while (low < high) {

@@ -14,21 +14,21 @@ function plain({ key, createRevision, modRevision, version, value, lease }: KeyV
 }
 
 /** The same result with records reduced to what a client sees, and errors to their codes. */
-function visible(result: CommandResult): ModelResult {
+function toModelResult(result: CommandResult): ModelResult {
   if (result.type === "error") return { type: "error", revision: result.revision, code: result.error.code };
-  return reduced(result) as ModelResult;
+  return stripInternals(result) as ModelResult;
 }
 
-function reduced(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(reduced);
+function stripInternals(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(stripInternals);
   if (typeof value !== "object" || value === null) return value;
   if ("modRevision" in value) return plain(value as KeyValue);
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, reduced(field)]));
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, stripInternals(field)]));
 }
 
 function outcome(read: () => unknown): unknown {
   try {
-    return reduced(read());
+    return stripInternals(read());
   } catch (error) {
     return (error as { code: string }).code;
   }
@@ -42,23 +42,27 @@ function hashOf(image: KeyspaceImage, revision = 0): KeyspaceHash {
   }
 }
 
-function restored(image: KeyspaceImage, chunkBytes: number): Keyspace {
+function restore(image: KeyspaceImage, chunkBytes: number): Keyspace {
   const loader = new KeyspaceLoader();
   for (const chunk of image.chunks(chunkBytes)) loader.push(new Uint8Array(chunk));
   return loader.finish();
 }
 
 /** Everything that anybody can find out about a keyspace. */
-function portrait(keyspace: Keyspace): unknown {
+function observableState(keyspace: Keyspace): unknown {
   const { revision, compactRevision } = keyspace;
   const ranges: unknown[] = [];
-  for (let at = Math.max(1, compactRevision - 1); at <= revision + 1; at++) {
-    ranges.push(outcome(() => keyspace.range({ ...NO_RANGE, key: "\0", rangeEnd: "\0", revision: at })));
+  for (let readRevision = Math.max(1, compactRevision - 1); readRevision <= revision + 1; readRevision++) {
+    ranges.push(outcome(() => keyspace.range({ ...NO_RANGE, key: "\0", rangeEnd: "\0", revision: readRevision })));
   }
-  const told: unknown[] = [];
+  const changes: unknown[] = [];
   keyspace.forEachChange(Math.max(0, compactRevision), (record) => {
     const previous = keyspace.previous(record);
-    told.push({ change: plain(record), deleted: record.deleted, previous: previous === null ? null : plain(previous) });
+    changes.push({
+      change: plain(record),
+      deleted: record.deleted,
+      previous: previous === null ? null : plain(previous),
+    });
     return true;
   });
   return {
@@ -68,7 +72,7 @@ function portrait(keyspace: Keyspace): unknown {
     liveBytes: keyspace.liveBytes,
     historyBytes: keyspace.historyBytes,
     ranges,
-    told,
+    changes,
     leases: keyspace.leases
       .list()
       .map((lease) => ({ ...lease, keys: keyspace.leases.keys(lease.id) }))
@@ -77,13 +81,13 @@ function portrait(keyspace: Keyspace): unknown {
   };
 }
 
-function modelPortrait(model: Model): unknown {
+function modelState(model: Model): unknown {
   const { revision, compactRevision } = model;
   const ranges: unknown[] = [];
-  for (let at = Math.max(1, compactRevision - 1); at <= revision + 1; at++) {
-    ranges.push(outcome(() => model.range({ ...NO_RANGE, key: "\0", rangeEnd: "\0", revision: at })));
+  for (let readRevision = Math.max(1, compactRevision - 1); readRevision <= revision + 1; readRevision++) {
+    ranges.push(outcome(() => model.range({ ...NO_RANGE, key: "\0", rangeEnd: "\0", revision: readRevision })));
   }
-  const living = model.living("", "\0", revision);
+  const live = model.liveRecords("", "\0", revision);
   return {
     revision,
     compactRevision,
@@ -91,12 +95,12 @@ function modelPortrait(model: Model): unknown {
     liveBytes: model.liveBytes,
     historyBytes: model.historyBytes,
     ranges,
-    told: model.told(compactRevision),
+    changes: model.changesFrom(compactRevision),
     leases: [...model.leases]
       .map(([id, lease]) => ({
         id,
         ...lease,
-        keys: living.filter((kv) => kv.lease === id).map((kv) => kv.key),
+        keys: live.filter((kv) => kv.lease === id).map((kv) => kv.key),
       }))
       .sort((a, b) => (a.id < b.id ? -1 : 1)),
     alarms: [...model.alarms]
@@ -106,7 +110,7 @@ function modelPortrait(model: Model): unknown {
 }
 
 const step = fc.oneof(
-  { weight: 12, arbitrary: command.map((one) => ({ type: "command" as const, command: one })) },
+  { weight: 12, arbitrary: command.map((generated) => ({ type: "command" as const, command: generated })) },
   { weight: 4, arbitrary: rangeRequest.map((request) => ({ type: "range" as const, request })) },
   { weight: 3, arbitrary: fc.integer({ min: 1, max: 8 }).map((records) => ({ type: "sweep" as const, records })) },
   { weight: 1, arbitrary: fc.constantFrom(1, 50, 1 << 16).map((size) => ({ type: "restore" as const, size })) },
@@ -121,54 +125,54 @@ test("random commands, sweeps, images and restarts: all answers and all that is 
       let keyspace = new Keyspace();
       // Sees only the commands.
       const twin = new Keyspace();
-      let frozen: { image: KeyspaceImage; hash: KeyspaceHash; portrait: unknown } | null = null;
-      for (const each of steps) {
-        switch (each.type) {
+      let frozen: { image: KeyspaceImage; hash: KeyspaceHash; state: unknown } | null = null;
+      for (const action of steps) {
+        switch (action.type) {
           case "command": {
-            const bytes = encodeCommand(each.command);
-            const expected = model.apply(each.command);
-            assert.deepEqual(visible(keyspace.apply(bytes)), expected);
-            assert.deepEqual(visible(twin.apply(bytes)), expected);
+            const bytes = encodeCommand(action.command);
+            const expected = model.apply(action.command);
+            assert.deepEqual(toModelResult(keyspace.apply(bytes)), expected);
+            assert.deepEqual(toModelResult(twin.apply(bytes)), expected);
             break;
           }
           case "range":
             assert.deepEqual(
-              outcome(() => keyspace.range(each.request)),
-              outcome(() => model.range(each.request)),
+              outcome(() => keyspace.range(action.request)),
+              outcome(() => model.range(action.request)),
             );
             break;
           case "sweep":
-            keyspace.sweep(each.records);
+            keyspace.sweep(action.records);
             break;
           case "restore":
-            keyspace = restored(keyspace.freeze(), each.size);
+            keyspace = restore(keyspace.freeze(), action.size);
             break;
           case "freeze":
             frozen?.image.release();
-            frozen = { image: keyspace.freeze(), hash: hashOf(keyspace.freeze()), portrait: portrait(keyspace) };
+            frozen = { image: keyspace.freeze(), hash: hashOf(keyspace.freeze()), state: observableState(keyspace) };
             break;
           case "thaw":
             if (frozen === null) break;
-            assert.deepEqual(portrait(restored(frozen.image, 64)), frozen.portrait);
+            assert.deepEqual(observableState(restore(frozen.image, 64)), frozen.state);
             frozen = null;
             break;
         }
       }
-      const expected = modelPortrait(model);
-      assert.deepEqual(portrait(keyspace), expected);
-      assert.deepEqual(portrait(twin), expected);
+      const expected = modelState(model);
+      assert.deepEqual(observableState(keyspace), expected);
+      assert.deepEqual(observableState(twin), expected);
       while (keyspace.sweep(3));
-      assert.deepEqual(portrait(keyspace), expected);
-      const again = restored(keyspace.freeze(), 100);
-      assert.deepEqual(portrait(again), expected);
+      assert.deepEqual(observableState(keyspace), expected);
+      const reloaded = restore(keyspace.freeze(), 100);
+      assert.deepEqual(observableState(reloaded), expected);
       for (let at = Math.max(1, keyspace.compactRevision); at <= keyspace.revision; at++) {
         const hash = hashOf(keyspace.freeze(), at);
         assert.deepEqual(hashOf(twin.freeze(), at), hash);
-        assert.deepEqual(hashOf(again.freeze(), at), hash);
+        assert.deepEqual(hashOf(reloaded.freeze(), at), hash);
       }
       if (frozen !== null) {
         assert.deepEqual(hashOf(frozen.image), frozen.hash);
-        assert.deepEqual(portrait(restored(frozen.image, 64)), frozen.portrait);
+        assert.deepEqual(observableState(restore(frozen.image, 64)), frozen.state);
       }
     }),
     { numRuns: 1000 },

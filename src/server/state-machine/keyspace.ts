@@ -30,8 +30,8 @@ import type {
 } from "../../shared/wire/kv.ts";
 import { type AlarmRegistry, Alarms, AlarmType } from "./alarms.ts";
 import { Auth, type AuthRegistry } from "./auth/auth.ts";
-import { permit } from "./auth/permit.ts";
-import { authorOf, type Command, decodeCommand } from "./command.ts";
+import { authorize } from "./auth/permit.ts";
+import { type Command, decodeCommand, principalOf } from "./command.ts";
 import { LEASE_BYTES, type LeaseRegistry, Leases } from "./leases.ts";
 import { type LoadedState, SnapshotReader } from "./loader.ts";
 import { decodeMemberContext, type MemberRegistry, Members } from "./members.ts";
@@ -40,7 +40,7 @@ import { OperationCounts } from "./operation-counts.ts";
 import { rangePages } from "./pages.ts";
 import { executeRange } from "./range.ts";
 import type { HistorySource, KeyRecord } from "./record.ts";
-import { Image, type KeyspaceImage } from "./snapshot-writer.ts";
+import { FrozenKeyspace, type KeyspaceImage } from "./snapshot-writer.ts";
 import { applyDeleteRange, applyPut, applyTxn, executeReadOnly, hasPuts, type State } from "./txn.ts";
 
 export type { KeyspaceHash, KeyspaceImage } from "./snapshot-writer.ts";
@@ -147,11 +147,11 @@ export class Keyspace implements HistorySource {
    */
   apply(command: Uint8Array, respond = true): CommandResult {
     try {
-      const said = decodeCommand(command);
+      const decoded = decodeCommand(command);
       // The entry is in the log even if it is rejected below.
-      if (said.type === "bumpRevision") this.#members.requiredFormat = 2;
-      if (this.#auth.isEnabled) permit(this.#auth, this.#leases, authorOf(command), said);
-      return this.#execute(said, respond);
+      if (decoded.type === "bumpRevision") this.#members.requiredFormat = 2;
+      if (this.#auth.isEnabled) authorize(this.#auth, this.#leases, principalOf(command), decoded);
+      return this.#execute(decoded, respond);
     } catch (error) {
       // Anything else is a broken invariant, or an entry that others may carry out: the member must stop.
       if (!(error instanceof QuorateError) || error.code === "MALFORMED_COMMAND") throw error;
@@ -168,22 +168,22 @@ export class Keyspace implements HistorySource {
         return { type: "put", revision: mvcc.end(), result };
       }
       case "deleteRange": {
-        this.#requireSound();
+        this.#requireNotCorrupt();
         const result = applyDeleteRange(this.#state, command.request);
         return { type: "deleteRange", revision: mvcc.end(), result };
       }
       case "txn": {
         if (hasPuts(command.request)) this.#requireSpace();
-        else this.#requireSound();
+        else this.#requireNotCorrupt();
         const result = applyTxn(this.#state, command.request, respond);
         return { type: "txn", revision: mvcc.end(), result };
       }
       case "compact":
-        this.#requireSound();
+        this.#requireNotCorrupt();
         mvcc.compact(command.revision);
         return { type: "compact", revision: mvcc.revision };
       case "bumpRevision":
-        this.#requireSound();
+        this.#requireNotCorrupt();
         mvcc.bump(command.revision);
         return { type: "compact", revision: mvcc.revision };
       case "leaseGrant": {
@@ -192,7 +192,7 @@ export class Keyspace implements HistorySource {
         return { type: "leaseGrant", revision: mvcc.revision, id, ttl };
       }
       case "leaseRevoke":
-        this.#requireSound();
+        this.#requireNotCorrupt();
         return { type: "done", revision: this.#revoke(command.id) };
       case "leaseCheckpoint":
         for (const { id, remainingTtl } of command.checkpoints) this.#leases.checkpoint(id, remainingTtl);
@@ -230,12 +230,12 @@ export class Keyspace implements HistorySource {
 
   /** While a member is out of space, nothing may grow. */
   #requireSpace(): void {
-    this.#requireSound();
+    this.#requireNotCorrupt();
     if (this.#alarms.has(AlarmType.noSpace)) throw etcdErrors.noSpace();
   }
 
   /** While members are known to differ, nothing may be written. What each of them has can be read, and saved. */
-  #requireSound(): void {
+  #requireNotCorrupt(): void {
     if (this.#alarms.has(AlarmType.corrupt)) throw etcdErrors.corrupt();
   }
 
@@ -301,7 +301,7 @@ export class Keyspace implements HistorySource {
 
   /** Everything as it is now, to be read in slices. Let go of it when it is not needed: read it, or `release` it. */
   freeze(): KeyspaceImage {
-    return new Image({
+    return new FrozenKeyspace({
       mvcc: this.#mvcc,
       leases: this.#leases.list(),
       members: this.#members.list(),

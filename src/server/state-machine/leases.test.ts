@@ -47,7 +47,11 @@ test("a key hangs on the lease of its last put; revoking deletes the keys in ord
   assert.deepEqual([leases.keys(1n), leases.keys(2n), leases.keys(9n)], [["a", "c", "f"], ["b", "g"], []]);
   const revision = driver.keyspace.revision;
   driver.revoke(1n);
-  assert.deepEqual(driver.told(revision + 1), [`a!@${revision + 1}<`, `c!@${revision + 1}<`, `f!@${revision + 1}<`]);
+  assert.deepEqual(driver.changesFrom(revision + 1), [
+    `a!@${revision + 1}<`,
+    `c!@${revision + 1}<`,
+    `f!@${revision + 1}<`,
+  ]);
   assert.deepEqual([leases.get(1n), leases.keys(1n)], [null, []]);
   assert.deepEqual(driver.keys(), ["b", "d", "g"]);
   assert.equal(

@@ -85,9 +85,9 @@ export class Leases implements LeaseRegistry {
   }
 
   /** Hangs a key on a lease (0n: on none), after it hung on `before`. */
-  attach(key: ByteString, id: LeaseId, before: LeaseId): void {
-    if (id === before) return;
-    this.detach(key, before);
+  attach(key: ByteString, id: LeaseId, previousId: LeaseId): void {
+    if (id === previousId) return;
+    this.detach(key, previousId);
     if (id === 0n) return;
     const keys = this.#keys.get(id);
     if (keys === undefined) this.#keys.set(id, new Set([key]));

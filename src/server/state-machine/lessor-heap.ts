@@ -28,7 +28,7 @@ export class DeadlineHeap<T extends DeadlineEntry> {
       entry.slot = this.#entries.length;
       this.#entries.push(entry);
     }
-    this.#sink(this.#rise(entry));
+    this.#siftDown(this.#siftUp(entry));
   }
 
   /** Takes an entry out; one that is not in is left alone. */
@@ -39,7 +39,7 @@ export class DeadlineHeap<T extends DeadlineEntry> {
     const last = this.#entries.pop();
     if (last === undefined || last === entry) return;
     this.#put(last, slot);
-    this.#sink(this.#rise(last));
+    this.#siftDown(this.#siftUp(last));
   }
 
   clear(): void {
@@ -47,23 +47,23 @@ export class DeadlineHeap<T extends DeadlineEntry> {
     this.#entries.length = 0;
   }
 
-  #rise(entry: T): T {
+  #siftUp(entry: T): T {
     while (entry.slot > 0) {
-      const above = this.#entries[(entry.slot - 1) >> 1];
-      if (above === undefined || above.at <= entry.at) break;
-      this.#swap(entry, above);
+      const parent = this.#entries[(entry.slot - 1) >> 1];
+      if (parent === undefined || parent.at <= entry.at) break;
+      this.#swap(entry, parent);
     }
     return entry;
   }
 
-  #sink(entry: T): void {
+  #siftDown(entry: T): void {
     for (;;) {
       const left = this.#entries[2 * entry.slot + 1];
       const right = this.#entries[2 * entry.slot + 2];
       if (left === undefined) return;
-      const below = right !== undefined && right.at < left.at ? right : left;
-      if (entry.at <= below.at) return;
-      this.#swap(entry, below);
+      const child = right !== undefined && right.at < left.at ? right : left;
+      if (entry.at <= child.at) return;
+      this.#swap(entry, child);
     }
   }
 

@@ -107,7 +107,11 @@ test("expiries keep to the rate", () => {
 
 test("a pile-up of leases is spread at a promotion, and none is brought forward", () => {
   const lessor = new Lessor({ expiriesPerSecond: 100, graceMs: 0 });
-  const leases = Array.from({ length: 400 }, (_, at) => ({ id: BigInt(at + 1), ttl: 10 + (at % 2), remainingTtl: 0 }));
+  const leases = Array.from({ length: 400 }, (_, index) => ({
+    id: BigInt(index + 1),
+    ttl: 10 + (index % 2),
+    remainingTtl: 0,
+  }));
   lessor.promote(0, leases);
   const times: number[] = [];
   for (let now = 0; now <= 30_000; now += 500) {
@@ -132,14 +136,14 @@ test("what is left of a long lease is written down, and forgotten when it is ren
   assert.deepEqual(lessor.checkpoints(299_999), []);
   assert.deepEqual(lessor.checkpoints(300_000), [{ id: 2n, remainingTtl: 3_300 }]);
   assert.deepEqual(lessor.checkpoints(300_000), []);
-  assert.equal(lessor.isCheckpointVoid(2n), false);
+  assert.equal(lessor.isCheckpointStale(2n), false);
   assert.equal(lessor.renew(2n, 400_000), 3_600);
-  assert.equal(lessor.isCheckpointVoid(2n), true);
+  assert.equal(lessor.isCheckpointStale(2n), true);
   assert.deepEqual(lessor.checkpoints(400_000), [{ id: 2n, remainingTtl: 0 }]);
   // Handed out is not applied: until then a renewal must not be answered by who has no proof of it.
-  assert.equal(lessor.isCheckpointVoid(2n), true);
+  assert.equal(lessor.isCheckpointStale(2n), true);
   lessor.checkpointed(2n, 0, 400_000);
-  assert.equal(lessor.isCheckpointVoid(2n), false);
+  assert.equal(lessor.isCheckpointStale(2n), false);
   assert.deepEqual(lessor.checkpoints(699_999), []);
   assert.deepEqual(lessor.checkpoints(700_000), [{ id: 2n, remainingTtl: 3_300 }]);
 });
@@ -147,17 +151,17 @@ test("what is left of a long lease is written down, and forgotten when it is ren
 test("the order to forget a checkpoint stands until it is applied, and comes again only after a while", () => {
   const lessor = new Lessor({ checkpointIntervalMs: 300_000, retryMs: 3_000 });
   lessor.promote(0, [{ id: 2n, ttl: 3_600, remainingTtl: 600 }]);
-  const forget = [{ id: 2n, remainingTtl: 0 }];
+  const reset = [{ id: 2n, remainingTtl: 0 }];
   lessor.renew(2n, 1_000);
-  assert.deepEqual(lessor.checkpoints(1_000), forget);
+  assert.deepEqual(lessor.checkpoints(1_000), reset);
   assert.equal(lessor.renew(2n, 1_010), 3_600);
-  assert.equal(lessor.isCheckpointVoid(2n), true, "the second renewal is not durable either");
+  assert.equal(lessor.isCheckpointStale(2n), true, "the second renewal is not durable either");
   assert.deepEqual(lessor.checkpoints(1_010), [], "not once a tick, however often it is renewed");
   assert.equal(lessor.nextDeadline, 4_000);
   assert.deepEqual(lessor.checkpoints(3_999), []);
-  assert.deepEqual(lessor.checkpoints(4_000), forget);
+  assert.deepEqual(lessor.checkpoints(4_000), reset);
   lessor.checkpointed(2n, 0, 4_100);
-  assert.equal(lessor.isCheckpointVoid(2n), false);
+  assert.equal(lessor.isCheckpointStale(2n), false);
   assert.deepEqual(lessor.checkpoints(304_099), [], "the next one is an ordinary one, an interval later");
   assert.deepEqual(lessor.checkpoints(304_100), [{ id: 2n, remainingTtl: 3_297 }]);
 });
@@ -169,11 +173,11 @@ test("a checkpoint that is applied after the renewal that made it void is forgot
   assert.deepEqual(lessor.checkpoints(300_000), [{ id: 2n, remainingTtl: 3_300 }]);
   lessor.renew(2n, 300_100);
   lessor.checkpointed(2n, 3_300, 300_200);
-  assert.equal(lessor.isCheckpointVoid(2n), true);
+  assert.equal(lessor.isCheckpointStale(2n), true);
   lessor.checkpointed(2n, 0, 300_300);
-  assert.equal(lessor.isCheckpointVoid(2n), false);
+  assert.equal(lessor.isCheckpointStale(2n), false);
   lessor.checkpointed(2n, 3_300, 300_400);
-  assert.equal(lessor.isCheckpointVoid(2n), true);
+  assert.equal(lessor.isCheckpointStale(2n), true);
   assert.deepEqual(lessor.checkpoints(300_400), [{ id: 2n, remainingTtl: 0 }]);
   lessor.checkpointed(9n, 0, 300_500);
 });
@@ -221,21 +225,21 @@ test("random lives agree with a plain model", () => {
           case "expire": {
             const due = [...model].filter(([, { reportAt }]) => reportAt <= now);
             due.sort(([, a], [, b]) => a.reportAt - b.reportAt);
-            const got = lessor.expired(now, 100);
+            const expired = lessor.expired(now, 100);
             assert.deepEqual(
-              got.map((each) => model.get(each)?.reportAt),
+              expired.map((expiredId) => model.get(expiredId)?.reportAt),
               due.map(([, { reportAt }]) => reportAt),
             );
-            assert.equal(new Set(got).size, got.length);
-            for (const [, each] of due) each.reportAt = now + 3_000;
+            assert.equal(new Set(expired).size, expired.length);
+            for (const [, entry] of due) entry.reportAt = now + 3_000;
             break;
           }
           case "promote":
             lessor.promote(
               now,
-              [...model].map(([each, { ttl: granted }]) => ({ id: each, ttl: granted, remainingTtl: 0 })),
+              [...model].map(([leaseId, { ttl: granted }]) => ({ id: leaseId, ttl: granted, remainingTtl: 0 })),
             );
-            for (const each of model.values()) each.deadline = each.reportAt = now + each.ttl * 1_000;
+            for (const entry of model.values()) entry.deadline = entry.reportAt = now + entry.ttl * 1_000;
             break;
         }
         assert.equal(lessor.size, model.size);

@@ -34,24 +34,24 @@ const RATE_WINDOW_MS = 500;
 const PROMOTION_SHARE = 0.75;
 
 /** A lease on one of the two heaps. */
-class Alarm implements DeadlineEntry {
+class LeaseTimer implements DeadlineEntry {
   at = 0;
   slot = -1;
-  readonly lease: Counting;
+  readonly lease: TrackedLease;
 
-  constructor(lease: Counting) {
+  constructor(lease: TrackedLease) {
     this.lease = lease;
   }
 }
 
-class Counting {
+class TrackedLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
   /** When it expires; stays as it is while the expiry is being reported. */
   deadline: number;
   /** When to report it: the deadline, later a retry. */
-  readonly expiry: Alarm = new Alarm(this);
-  readonly checkpoint: Alarm = new Alarm(this);
+  readonly expiry: LeaseTimer = new LeaseTimer(this);
+  readonly checkpoint: LeaseTimer = new LeaseTimer(this);
   /**
    * What the replicated state has, or is about to have. `void`: a checkpoint from before the last renewal, until the
    * order to forget it is applied.
@@ -72,10 +72,10 @@ export class Lessor {
   readonly #retryMs: number;
   readonly #checkpointMs: number;
   readonly #graceMs: number;
-  #leading = false;
-  readonly #leases = new Map<LeaseId, Counting>();
-  readonly #expiries = new DeadlineHeap<Alarm>();
-  readonly #checkpoints = new DeadlineHeap<Alarm>();
+  #isLeader = false;
+  readonly #leases = new Map<LeaseId, TrackedLease>();
+  readonly #expiries = new DeadlineHeap<LeaseTimer>();
+  readonly #checkpoints = new DeadlineHeap<LeaseTimer>();
   #windowStart = Number.NEGATIVE_INFINITY;
   #windowCount = 0;
 
@@ -95,24 +95,24 @@ export class Lessor {
   /** Starts counting all leases of the replicated state. Expiries that would pile up are spread, never brought forward. */
   promote(now: number, leases: Iterable<Lease>): void {
     this.demote();
-    this.#leading = true;
-    const counted = [...leases].map((lease) => {
-      const leftMs = 1_000 * (lease.remainingTtl > 0 ? Math.min(lease.remainingTtl, lease.ttl) : lease.ttl);
-      return { lease, deadline: now + this.#graceMs + leftMs };
+    this.#isLeader = true;
+    const scheduled = [...leases].map((lease) => {
+      const remainingMs = 1_000 * (lease.remainingTtl > 0 ? Math.min(lease.remainingTtl, lease.ttl) : lease.ttl);
+      return { lease, deadline: now + this.#graceMs + remainingMs };
     });
-    counted.sort((a, b) => a.deadline - b.deadline);
+    scheduled.sort((a, b) => a.deadline - b.deadline);
     // No more than `perSecond` deadlines in any second: each lies a second or more behind the one that many before it.
     const perSecond = Math.max(1, Math.floor(this.#expiriesPerSecond * PROMOTION_SHARE));
-    counted.forEach((entry, at) => {
-      const before = counted[at - perSecond];
-      if (before !== undefined) entry.deadline = Math.max(entry.deadline, before.deadline + 1_000);
-      this.#count(entry.lease, entry.deadline, now);
+    scheduled.forEach((entry, index) => {
+      const earlier = scheduled[index - perSecond];
+      if (earlier !== undefined) entry.deadline = Math.max(entry.deadline, earlier.deadline + 1_000);
+      this.#track(entry.lease, entry.deadline, now);
     });
   }
 
   /** Stops counting: another member leads. */
   demote(): void {
-    this.#leading = false;
+    this.#isLeader = false;
     this.#leases.clear();
     this.#expiries.clear();
     this.#checkpoints.clear();
@@ -122,9 +122,9 @@ export class Lessor {
 
   /** A grant was applied. `ttl` in seconds. */
   granted(id: LeaseId, ttl: number, now: number): void {
-    if (!this.#leading) return;
+    if (!this.#isLeader) return;
     this.revoked(id);
-    this.#count({ id, ttl, remainingTtl: 0 }, now + 1_000 * ttl, now);
+    this.#track({ id, ttl, remainingTtl: 0 }, now + 1_000 * ttl, now);
   }
 
   /** A revocation was applied. */
@@ -147,7 +147,7 @@ export class Lessor {
     lease.deadline = now + lease.ttlMs;
     this.#expiries.set(lease.expiry, lease.deadline);
     if (lease.checkpointed === "no") {
-      this.#planCheckpoint(lease, now);
+      this.#scheduleCheckpoint(lease, now);
     } else if (lease.checkpointed === "yes") {
       lease.checkpointed = "void";
       this.#checkpoints.set(lease.checkpoint, now);
@@ -165,7 +165,7 @@ export class Lessor {
     if (remainingTtl === 0) {
       if (lease.checkpointed !== "void") return;
       lease.checkpointed = "no";
-      this.#planCheckpoint(lease, now);
+      this.#scheduleCheckpoint(lease, now);
     } else if (lease.checkpointed === "no") {
       // One from before a renewal came behind the order to forget it: that has to be given again.
       lease.checkpointed = "void";
@@ -177,7 +177,7 @@ export class Lessor {
    * True if the replicated state has, or may have, a checkpoint of this lease that a renewal made void: until the order
    * to forget it is applied (`checkpointed`), a new leader would count down from that checkpoint.
    */
-  isCheckpointVoid(id: LeaseId): boolean {
+  isCheckpointStale(id: LeaseId): boolean {
     return this.#leases.get(id)?.checkpointed === "void";
   }
 
@@ -219,16 +219,16 @@ export class Lessor {
       if (first === null || first.at > now) break;
       const { lease } = first;
       this.#checkpoints.remove(first);
-      const leftMs = lease.deadline - now;
-      if (leftMs <= 0) continue;
+      const remainingMs = lease.deadline - now;
+      if (remainingMs <= 0) continue;
       if (lease.checkpointed === "void") {
         due.push({ id: lease.id, remainingTtl: 0 });
         this.#checkpoints.set(lease.checkpoint, now + this.#retryMs);
         continue;
       }
       lease.checkpointed = "yes";
-      due.push({ id: lease.id, remainingTtl: Math.ceil(leftMs / 1_000) });
-      this.#planCheckpoint(lease, now);
+      due.push({ id: lease.id, remainingTtl: Math.ceil(remainingMs / 1_000) });
+      this.#scheduleCheckpoint(lease, now);
     }
     return due;
   }
@@ -244,14 +244,14 @@ export class Lessor {
     return Math.min(expiry, checkpoint);
   }
 
-  #count(stored: Lease, deadline: number, now: number): void {
-    const lease = new Counting(stored, deadline);
+  #track(stored: Lease, deadline: number, now: number): void {
+    const lease = new TrackedLease(stored, deadline);
     this.#leases.set(lease.id, lease);
     this.#expiries.set(lease.expiry, deadline);
-    this.#planCheckpoint(lease, now);
+    this.#scheduleCheckpoint(lease, now);
   }
 
-  #planCheckpoint(lease: Counting, now: number): void {
+  #scheduleCheckpoint(lease: TrackedLease, now: number): void {
     if (lease.deadline - now > this.#checkpointMs) this.#checkpoints.set(lease.checkpoint, now + this.#checkpointMs);
     else this.#checkpoints.remove(lease.checkpoint);
   }

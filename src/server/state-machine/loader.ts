@@ -12,7 +12,7 @@ import { Auth } from "./auth/auth.ts";
 import { readAuthChange } from "./auth/change.ts";
 import { type Lease, Leases } from "./leases.ts";
 import { Members, readMember } from "./members.ts";
-import { FIRST_REVISION, type MvccStart } from "./mvcc.ts";
+import { FIRST_REVISION, type MvccInitialState } from "./mvcc.ts";
 import { type KeyRecord, makeRecord, recordBytes, setOlder } from "./record.ts";
 import { BlockKind, FORMAT_VERSION, LEASE, MAGIC, MAX_BLOCK_BYTES, OLDER, SUB, TOMBSTONE } from "./snapshot-format.ts";
 import { Tree } from "./tree.ts";
@@ -24,7 +24,7 @@ const BUFFER_GROWTH = 8;
 
 /** What a snapshot held. */
 export interface LoadedState {
-  readonly mvcc: MvccStart;
+  readonly mvcc: MvccInitialState;
   readonly leases: Leases;
   readonly alarms: Alarms;
   readonly members: Members;
@@ -47,7 +47,7 @@ export class SnapshotReader {
   #records = 0;
   #last: KeyRecord | null = null;
   /** Kind of the last block; 0 before the first. */
-  #stage = 0;
+  #lastBlockKind = 0;
   #blocks = 0;
   /** A block of which not all has come yet: its length so far, then its bytes. */
   readonly #length = new Uint8Array(LENGTH_BYTES);
@@ -57,21 +57,21 @@ export class SnapshotReader {
   #blockFilled = 0;
 
   push(chunk: Uint8Array): void {
-    let at = 0;
-    while (at < chunk.length) {
+    let offset = 0;
+    while (offset < chunk.length) {
       if (this.#block !== null) {
-        at += this.#fillBlock(chunk.subarray(at));
+        offset += this.#fillBlock(chunk.subarray(offset));
         continue;
       }
-      if (this.#stage === BlockKind.end) throw this.#damaged("unexpected data after its end");
-      this.#length[this.#lengthFilled++] = chunk[at++] as number;
+      if (this.#lastBlockKind === BlockKind.end) throw this.#damaged("unexpected data after its end");
+      this.#length[this.#lengthFilled++] = chunk[offset++] as number;
       if (this.#lengthFilled < LENGTH_BYTES) continue;
       this.#lengthFilled = 0;
       const length = readLength(this.#length);
       if (length < 1 || length > MAX_BLOCK_BYTES) throw this.#damaged(`a block of ${length} bytes`);
-      if (chunk.length - at >= length) {
-        this.#readBlock(chunk.subarray(at, at + length));
-        at += length;
+      if (chunk.length - offset >= length) {
+        this.#readBlock(chunk.subarray(offset, offset + length));
+        offset += length;
       } else {
         this.#block = new Uint8Array(0);
         this.#blockLength = length;
@@ -101,7 +101,7 @@ export class SnapshotReader {
   }
 
   finish(): LoadedState {
-    if (this.#stage !== BlockKind.end || this.#lengthFilled > 0 || this.#block !== null) {
+    if (this.#lastBlockKind !== BlockKind.end || this.#lengthFilled > 0 || this.#block !== null) {
       throw this.#damaged("it ends too early");
     }
     const mvcc = {
@@ -119,11 +119,11 @@ export class SnapshotReader {
     const kind = block[0] as number;
     const repeats = kind === BlockKind.leases || kind === BlockKind.records || kind === BlockKind.floor;
     // Header and state are there once each; what may be missing is passed over.
-    const expected = this.#stage < BlockKind.state ? this.#stage + 1 : kind;
-    if (kind !== expected || kind < this.#stage || (kind === this.#stage && !repeats)) {
-      throw this.#damaged(`a block of kind ${kind} after one of kind ${this.#stage}`);
+    const expected = this.#lastBlockKind < BlockKind.state ? this.#lastBlockKind + 1 : kind;
+    if (kind !== expected || kind < this.#lastBlockKind || (kind === this.#lastBlockKind && !repeats)) {
+      throw this.#damaged(`a block of kind ${kind} after one of kind ${this.#lastBlockKind}`);
     }
-    this.#stage = kind;
+    this.#lastBlockKind = kind;
     const r = new Reader(block, "request");
     r.position = 1;
     try {
@@ -272,22 +272,22 @@ export class SnapshotReader {
     if (createRevision <= FIRST_REVISION || version < 1) {
       throw this.#damaged(`a version ${version} of a key created by revision ${createRevision}`);
     }
-    const lease = (flags & LEASE) === 0 ? 0n : this.#lease(r.int64(r.length));
+    const lease = (flags & LEASE) === 0 ? 0n : this.#internLeaseId(r.int64(r.length));
     const value = r.byteString(r.length);
     return makeRecord(key, createRevision, modRevision, version, value, lease, sub, false, null);
   }
 
   /** The lease's own number, so that records share one object. Older versions may have had one that is gone. */
-  #lease(id: LeaseId): LeaseId {
+  #internLeaseId(id: LeaseId): LeaseId {
     return this.#leases.get(id)?.id ?? id;
   }
 
   #readEnd(r: Reader): void {
-    const wanted = [this.#number(r), this.#number(r), this.#number(r), this.#number(r)].join(", ");
+    const expected = [this.#number(r), this.#number(r), this.#number(r), this.#number(r)].join(", ");
     const found = [this.#leases.size, this.#records, this.#floor.length, this.#liveKeys].join(", ");
-    if (wanted !== found) {
+    if (expected !== found) {
       throw this.#damaged(
-        `it has ${found} leases, records, compacted-revision changes and live keys, expected ${wanted}`,
+        `it has ${found} leases, records, compacted-revision changes and live keys, expected ${expected}`,
       );
     }
     if (r.position < r.length) throw this.#damaged("a trailer that is too long");
@@ -305,14 +305,14 @@ export class SnapshotReader {
     for (let i = 1; i <= revisions; i++) starts[i] = (starts[i] ?? 0) + (starts[i - 1] ?? 0);
     const ordered: (KeyRecord | null)[] = changes.map(() => null);
     for (const change of changes) {
-      const at = (starts[change.modRevision - first] ?? 0) + change.sub;
-      if (at >= (starts[change.modRevision - first + 1] ?? 0) || ordered[at] !== null) {
+      const index = (starts[change.modRevision - first] ?? 0) + change.sub;
+      if (index >= (starts[change.modRevision - first + 1] ?? 0) || ordered[index] !== null) {
         throw this.#damaged(`change ${change.sub} of revision ${change.modRevision} is duplicated or follows a gap`);
       }
-      ordered[at] = change;
+      ordered[index] = change;
     }
-    const without = starts.findIndex((start, at) => at < revisions && start === starts[at + 1]);
-    if (without >= 0) throw this.#damaged(`no change of revision ${first + without}`);
+    const emptyIndex = starts.findIndex((start, index) => index < revisions && start === starts[index + 1]);
+    if (emptyIndex >= 0) throw this.#damaged(`no change of revision ${first + emptyIndex}`);
     return ordered as KeyRecord[];
   }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { decodeMemberContext, encodeMemberContext, type Member, type MemberContext } from "./members.ts";
-import { bytesOf, codeOf, Driver, loaded } from "./testing/driver.ts";
+import { bytesOf, codeOf, Driver, loadSnapshot } from "./testing/driver.ts";
 
 const id = fc.bigInt({ min: 1n, max: 0xffff_ffff_ffff_ffffn });
 const texts = fc.array(fc.string({ unit: "grapheme" }), { maxLength: 3 });
@@ -60,7 +60,7 @@ test("members come, publish themselves, are promoted and go; who went is remembe
     codeOf(() => driver.apply({ type: "memberAttributes", id: 9n, name: "", clientUrls: [] })),
     "MEMBER_NOT_FOUND",
   );
-  for (const { members, revision } of [keyspace, loaded(bytesOf(keyspace.freeze()))]) {
+  for (const { members, revision } of [keyspace, loadSnapshot(bytesOf(keyspace.freeze()))]) {
     assert.deepEqual(members.list(), [
       { ...named(1n, "one"), clientUrls: ["http://a", "http://b"] },
       { ...named(2n), peerUrls: ["http://new"] },

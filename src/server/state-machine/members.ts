@@ -181,7 +181,7 @@ export function decodeMemberContext(bytes: Uint8Array): MemberContext {
 
 /** Writes a member as field 2 of whatever is being written. */
 export function writeMember(w: Writer, member: Member): void {
-  const mark = w.written;
+  const start = w.written;
   w.varint(member.isLearner ? 1 : 0);
   w.tag(0x28);
   for (const url of member.clientUrls.toReversed()) {
@@ -196,7 +196,7 @@ export function writeMember(w: Writer, member: Member): void {
   w.tag(0x12);
   w.varint64(member.id);
   w.tag(0x08);
-  w.lengthSince(mark);
+  w.lengthSince(start);
   w.tag(0x12);
 }
 

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Keyspace } from "./keyspace.ts";
 import { RECORD_OVERHEAD_BYTES } from "./record.ts";
-import { bytesOf, codeOf, Driver, hashOf, loaded, rangeOp } from "./testing/driver.ts";
+import { bytesOf, codeOf, Driver, hashOf, loadSnapshot, rangeOp } from "./testing/driver.ts";
 
 const size = (bytes: number): number => bytes + RECORD_OVERHEAD_BYTES;
 
-function drain(keyspace: Keyspace): void {
+function sweepAll(keyspace: Keyspace): void {
   while (keyspace.sweep(1));
 }
 
@@ -47,14 +47,14 @@ test("live and history bytes follow what can be read, however far sweeping has c
   assert.deepEqual(bytes(), [size(1), size(5) + size(3) + size(1)]);
   driver.compact(3);
   assert.deepEqual(bytes(), [size(1), size(3) + size(1)]);
-  const again = new Driver(loaded(bytesOf(driver.keyspace.freeze())));
-  assert.deepEqual([again.keyspace.liveBytes, again.keyspace.historyBytes], bytes());
-  drain(driver.keyspace);
+  const restored = new Driver(loadSnapshot(bytesOf(driver.keyspace.freeze())));
+  assert.deepEqual([restored.keyspace.liveBytes, restored.keyspace.historyBytes], bytes());
+  sweepAll(driver.keyspace);
   assert.deepEqual(bytes(), [size(1), size(3) + size(1)]);
   driver.compact(4);
-  again.compact(4);
+  restored.compact(4);
   assert.deepEqual(bytes(), [size(1), 0]);
-  assert.deepEqual([again.keyspace.liveBytes, again.keyspace.historyBytes], bytes());
+  assert.deepEqual([restored.keyspace.liveBytes, restored.keyspace.historyBytes], bytes());
 });
 
 test("a watch may begin at the compacted revision: its changes are told, without what was before them", () => {
@@ -65,11 +65,11 @@ test("a watch may begin at the compacted revision: its changes are told, without
   driver.put("a", "2");
   driver.compact(4);
   const expected = ["a!@4", "b!@4", "a@5"];
-  assert.deepEqual(driver.told(4), expected);
-  drain(driver.keyspace);
-  assert.deepEqual(driver.told(4), expected);
-  assert.deepEqual(new Driver(loaded(bytesOf(driver.keyspace.freeze()))).told(4), expected);
-  assert.throws(() => driver.told(3), /changes from 3 on are compacted: 4/);
+  assert.deepEqual(driver.changesFrom(4), expected);
+  sweepAll(driver.keyspace);
+  assert.deepEqual(driver.changesFrom(4), expected);
+  assert.deepEqual(new Driver(loadSnapshot(bytesOf(driver.keyspace.freeze()))).changesFrom(4), expected);
+  assert.throws(() => driver.changesFrom(3), /changes from 3 on are compacted: 4/);
 });
 
 test("the compaction target is the smallest revision that halves a history over its budget", () => {
@@ -105,14 +105,14 @@ test("an image keeps what it shows from being swept, and lets go when it was rea
   const hash = hashOf(driver.keyspace.freeze());
   driver.put("k", "new");
   driver.compact(driver.keyspace.revision);
-  drain(driver.keyspace);
-  const thawed = new Driver(loaded(bytesOf(image, 1)));
-  assert.deepEqual(thawed.told(2).length, 11);
-  assert.equal(thawed.get("k", 9)?.value, "v7");
-  assert.deepEqual(hashOf(thawed.keyspace.freeze()), hash);
+  sweepAll(driver.keyspace);
+  const restored = new Driver(loadSnapshot(bytesOf(image, 1)));
+  assert.deepEqual(restored.changesFrom(2).length, 11);
+  assert.equal(restored.get("k", 9)?.value, "v7");
+  assert.deepEqual(hashOf(restored.keyspace.freeze()), hash);
   // Read to its end, and nothing was swept since: it can be read again.
   assert.deepEqual(hashOf(image), hash);
-  drain(driver.keyspace);
+  sweepAll(driver.keyspace);
   assert.equal(
     codeOf(() => hashOf(image)),
     "IMAGE_OVERTAKEN",
@@ -131,14 +131,14 @@ test("two readings of one image do not take it from each other; an abandoned one
   first.next();
   hashOf(image);
   driver.compact(driver.keyspace.revision);
-  drain(driver.keyspace);
+  sweepAll(driver.keyspace);
   assert.ok([...first].length > 10);
   const abandoned = driver.keyspace.freeze();
   abandoned.chunks(1).next();
   abandoned.release();
   driver.put("k");
   driver.compact(driver.keyspace.revision);
-  drain(driver.keyspace);
+  sweepAll(driver.keyspace);
   assert.equal(
     codeOf(() => hashOf(abandoned)),
     "IMAGE_OVERTAKEN",
@@ -154,7 +154,7 @@ test("asking an image for a hash that it cannot give lets go of it", () => {
     "FUTURE_REVISION",
   );
   driver.compact(driver.keyspace.revision);
-  drain(driver.keyspace);
+  sweepAll(driver.keyspace);
   assert.equal(
     codeOf(() => hashOf(image)),
     "IMAGE_OVERTAKEN",

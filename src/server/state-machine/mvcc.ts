@@ -43,7 +43,7 @@ export interface Pin {
 }
 
 /** What a store is made from when it does not begin empty. */
-export interface MvccStart {
+export interface MvccInitialState {
   readonly tree: Tree;
   readonly revision: number;
   readonly compactRevision: number;
@@ -66,17 +66,17 @@ export class Mvcc {
   #swept = 0;
   #sweptRevision: number;
   /** Changes of the write transaction under way. */
-  #changes = 0;
+  #pendingChanges = 0;
 
   /** @param maxPinnedBytes how much superseded history an image may keep in memory before it is given up */
-  constructor(maxPinnedBytes: number, start?: MvccStart) {
+  constructor(maxPinnedBytes: number, initial?: MvccInitialState) {
     this.#maxPinnedBytes = maxPinnedBytes;
-    this.#tree = start?.tree ?? new Tree();
-    this.#revision = start?.revision ?? FIRST_REVISION;
-    this.#compactRevision = start?.compactRevision ?? NEVER_COMPACTED;
+    this.#tree = initial?.tree ?? new Tree();
+    this.#revision = initial?.revision ?? FIRST_REVISION;
+    this.#compactRevision = initial?.compactRevision ?? NEVER_COMPACTED;
     this.#sweptRevision = this.#compactRevision;
-    this.#liveBytes = start?.liveBytes ?? 0;
-    for (const record of start?.changes ?? []) {
+    this.#liveBytes = initial?.liveBytes ?? 0;
+    for (const record of initial?.changes ?? []) {
       // What the changes of the compacted revision itself superseded is not part of the store any more.
       this.#history.push(record, record.modRevision > this.#compactRevision ? supersededBytes(record) : 0);
     }
@@ -89,7 +89,7 @@ export class Mvcc {
 
   /** The revision that reads see: within a transaction that has changed something, its own. */
   get readRevision(): number {
-    return this.#changes > 0 ? this.#revision + 1 : this.#revision;
+    return this.#pendingChanges > 0 ? this.#revision + 1 : this.#revision;
   }
 
   /** The oldest revision that can be read; `NEVER_COMPACTED` at first. */
@@ -197,41 +197,41 @@ export class Mvcc {
   put(key: ByteString, value: ByteString, lease: LeaseId): void {
     const head = this.#tree.get(key);
     const older = head ?? null;
-    const living = older !== null && !older.deleted;
+    const isLive = older !== null && !older.deleted;
     const revision = this.#revision + 1;
     const record = makeRecord(
       // All versions share one string.
       head?.key ?? key,
-      living ? older.createRevision : revision,
+      isLive ? older.createRevision : revision,
       revision,
-      living ? older.version + 1 : 1,
+      isLive ? older.version + 1 : 1,
       value,
       lease,
-      this.#changes++,
+      this.#pendingChanges++,
       false,
       older,
     );
     this.#tree.set(record);
-    this.#changed(record);
+    this.#recordChange(record);
   }
 
   /** Deletes a key; `head` is its newest version, living. */
   delete(head: KeyRecord): void {
-    const tombstone = makeTombstone(head.key, this.#revision + 1, this.#changes++, head);
+    const tombstone = makeTombstone(head.key, this.#revision + 1, this.#pendingChanges++, head);
     this.#tree.set(tombstone);
-    this.#changed(tombstone);
+    this.#recordChange(tombstone);
   }
 
-  #changed(record: KeyRecord): void {
+  #recordChange(record: KeyRecord): void {
     this.#history.push(record, supersededBytes(record));
     this.#liveBytes += liveBytesChange(record);
   }
 
   /** Ends the write transaction. Returns the revision now: a new one if something was changed. */
   end(): number {
-    if (this.#changes > 0) {
+    if (this.#pendingChanges > 0) {
       this.#revision++;
-      this.#changes = 0;
+      this.#pendingChanges = 0;
       if (this.#swept < this.#history.end && this.#history.at(this.#swept).modRevision <= this.#compactRevision) {
         this.sweep(SWEPT_PER_WRITE);
       }
@@ -321,7 +321,7 @@ export class Mvcc {
   }
 
   /** Holds a released pin once more. Returns false if what it stood for has been swept. */
-  hold(pin: Pin): boolean {
+  reacquire(pin: Pin): boolean {
     if (this.#sweptRevision > pin.floor) return false;
     pin.held = true;
     this.#pins.add(pin);

@@ -17,7 +17,7 @@ import { executeRange, hasFilters, readableRevision, upperBound } from "./range.
 import type { KeyRecord } from "./record.ts";
 
 /** What a key-value pair costs in a message beside key and value, at most (bytes). */
-const MAX_FRAME_BYTES = 64;
+const MAX_KV_OVERHEAD_BYTES = 64;
 
 /**
  * @param maxBytes of key-value pairs in one page; a single pair may exceed it
@@ -31,22 +31,22 @@ export function rangePages(
 ): Generator<RangeResult, void, undefined> {
   checkPageable(request);
   const revision = readableRevision(mvcc, request.revision);
-  if (request.sortTarget !== SortTarget.key) return pagesOf(executeRange(mvcc, request), maxBytes);
-  return pages(mvcc, { ...request, revision }, maxBytes);
+  if (request.sortTarget !== SortTarget.key) return splitIntoPages(executeRange(mvcc, request), maxBytes);
+  return readPages(mvcc, { ...request, revision }, maxBytes);
 }
 
 /** etcd's rule and texts. A sort target without an order is accepted, and sorts ascending. @throws QuorateError */
 export function checkPageable(request: RangeRequest): void {
   const { sortOrder, sortTarget } = request;
-  const unsupported = (what: string): QuorateError =>
-    new QuorateError("UNIMPLEMENTED", GrpcStatus.unimplemented, `RangeStream does not support ${what}`);
+  const unsupported = (feature: string): QuorateError =>
+    new QuorateError("UNIMPLEMENTED", GrpcStatus.unimplemented, `RangeStream does not support ${feature}`);
   const isKeyOrder = sortOrder === SortOrder.ascend && sortTarget === SortTarget.key;
   if (sortOrder !== SortOrder.none && !isKeyOrder) throw unsupported("custom sort orders");
   if (hasFilters(request)) throw unsupported("revision filters");
 }
 
 /** Splits a complete result, which holds references to the records and no copy of them. */
-function* pagesOf(result: RangeResult, maxBytes: number): Generator<RangeResult, void, undefined> {
+function* splitIntoPages(result: RangeResult, maxBytes: number): Generator<RangeResult, void, undefined> {
   const { keysOnly } = result;
   let kvs: KeyValue[] = [];
   let bytes = 0;
@@ -64,10 +64,10 @@ function* pagesOf(result: RangeResult, maxBytes: number): Generator<RangeResult,
 }
 
 function sizeOf({ key, value }: KeyValue, keysOnly: boolean): number {
-  return key.length + (keysOnly ? 0 : value.length) + MAX_FRAME_BYTES;
+  return key.length + (keysOnly ? 0 : value.length) + MAX_KV_OVERHEAD_BYTES;
 }
 
-function* pages(mvcc: Mvcc, request: RangeRequest, maxBytes: number): Generator<RangeResult, void, undefined> {
+function* readPages(mvcc: Mvcc, request: RangeRequest, maxBytes: number): Generator<RangeResult, void, undefined> {
   if (request.rangeEnd === "" || request.countOnly) {
     yield executeRange(mvcc, request);
     return;
@@ -75,21 +75,21 @@ function* pages(mvcc: Mvcc, request: RangeRequest, maxBytes: number): Generator<
   const { revision, keysOnly, limit } = request;
   const to = upperBound(request.rangeEnd);
   const { count } = executeRange(mvcc, { ...request, countOnly: true });
-  const wanted = limit > 0 ? Math.min(limit, count) : count;
+  const total = limit > 0 ? Math.min(limit, count) : count;
   let sent = 0;
   let from = request.key;
   do {
     if (revision < mvcc.compactRevision) throw etcdErrors.compacted();
-    const kvs = page(mvcc, from, to, revision, wanted - sent, maxBytes, keysOnly);
+    const kvs = readPage(mvcc, from, to, revision, total - sent, maxBytes, keysOnly);
     sent += kvs.length;
     const last = kvs.at(-1);
     if (last !== undefined) from = `${last.key}\0`;
-    const isLast = sent >= wanted;
-    yield { kvs, more: isLast && count > wanted, count: isLast ? count : 0, keysOnly };
-  } while (sent < wanted);
+    const isLast = sent >= total;
+    yield { kvs, more: isLast && count > total, count: isLast ? count : 0, keysOnly };
+  } while (sent < total);
 }
 
-function page(
+function readPage(
   mvcc: Mvcc,
   from: ByteString,
   to: ByteString | null,

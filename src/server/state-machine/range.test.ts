@@ -124,9 +124,9 @@ test("pages of an old revision have its keys and its count, however much has cha
   const { revision } = driver.keyspace;
   const check = (): void => {
     for (const sortOrder of [1, 2]) {
-      const wanted = sortOrder === 1 ? names : names.toReversed();
+      const expected = sortOrder === 1 ? names : names.toReversed();
       const page = driver.range({ key: "k", rangeEnd: "l", revision, limit: 7, sortOrder });
-      assert.deepEqual([page.kvs.map(({ key }) => key), page.more, page.count], [wanted.slice(0, 7), true, 50]);
+      assert.deepEqual([page.kvs.map(({ key }) => key), page.more, page.count], [expected.slice(0, 7), true, 50]);
     }
     assert.equal(driver.range({ key: "k1", rangeEnd: "k3", revision, countOnly: true }).count, 20);
   };

@@ -29,11 +29,11 @@ export function upperBound(rangeEnd: ByteString): ByteString | null {
 
 /** Which revision a read is of. @throws QuorateError if it is compacted or lies in the future */
 export function readableRevision(mvcc: Mvcc, revision: number): number {
-  const now = mvcc.readRevision;
-  if (revision > now) throw etcdErrors.futureRevision();
-  const wanted = revision <= 0 ? now : revision;
-  if (wanted < mvcc.compactRevision) throw etcdErrors.compacted();
-  return wanted;
+  const current = mvcc.readRevision;
+  if (revision > current) throw etcdErrors.futureRevision();
+  const resolved = revision <= 0 ? current : revision;
+  if (resolved < mvcc.compactRevision) throw etcdErrors.compacted();
+  return resolved;
 }
 
 /** Answers a range request. @throws QuorateError if its revision is compacted or lies in the future */
@@ -51,8 +51,8 @@ export function executeRange(mvcc: Mvcc, request: RangeRequest): RangeResult {
   const filtered = hasFilters(request);
   const { sortOrder, sortTarget, limit } = request;
   const descendingKeys = sortOrder === SortOrder.descend && sortTarget === SortTarget.key;
-  const early = limit > 0 && !filtered && (sortsNothing(request) || descendingKeys);
-  const { kvs, count } = collect(mvcc, request, revision, early ? limit + 1 : 0, descendingKeys);
+  const limitsEarly = limit > 0 && !filtered && (canLimitBeforeSort(request) || descendingKeys);
+  const { kvs, count } = collect(mvcc, request, revision, limitsEarly ? limit + 1 : 0, descendingKeys);
   const passing = filtered ? kvs.filter((kv) => passesFilters(kv, request)) : kvs;
   if (sortTarget !== SortTarget.key) sortByTarget(passing, sortTarget, sortOrder === SortOrder.descend);
   const more = limit > 0 && passing.length > limit;
@@ -64,11 +64,11 @@ export function executeRange(mvcc: Mvcc, request: RangeRequest): RangeResult {
  * How many keys the answer to a range may have, counted up to `most`, before the filters.
  * @param added keys that may be put before the range is read
  */
-export function keysAnswered(mvcc: Mvcc, request: RangeRequest, added: number, most: number): number {
+export function maxKeysReturned(mvcc: Mvcc, request: RangeRequest, added: number, max: number): number {
   const { key, rangeEnd, limit, revision } = request;
   if (request.countOnly) return 0;
   if (rangeEnd === "") return 1;
-  const cap = limit > 0 ? Math.min(limit, most) : most;
+  const cap = limit > 0 ? Math.min(limit, max) : max;
   const to = upperBound(rangeEnd);
   if (revision <= 0 || revision === mvcc.revision) return Math.min(cap, mvcc.count(key, to) + added);
   let count = 0;
@@ -105,7 +105,7 @@ function collect(
 }
 
 /** Whether the limit may be applied before sorting. */
-function sortsNothing({ sortOrder, sortTarget }: RangeRequest): boolean {
+function canLimitBeforeSort({ sortOrder, sortTarget }: RangeRequest): boolean {
   return sortOrder === SortOrder.none || (sortOrder === SortOrder.ascend && sortTarget === SortTarget.key);
 }
 
@@ -131,12 +131,12 @@ function passesFilters(kv: KeyValue, request: RangeRequest): boolean {
 
 /** Sorts by something else than the key; equal ones stay in order of key, or in the reverse of it. */
 function sortByTarget(kvs: KeyRecord[], target: number, descending: boolean): void {
-  const compare = comparison(target);
+  const compare = comparatorFor(target);
   if (compare === null) return;
   kvs.sort(descending ? (a, b) => compare(b, a) : compare);
 }
 
-function comparison(target: number): ((a: KeyValue, b: KeyValue) => number) | null {
+function comparatorFor(target: number): ((a: KeyValue, b: KeyValue) => number) | null {
   switch (target) {
     case SortTarget.version:
       return (a, b) => a.version - b.version;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rangeRequest } from "../../shared/wire/range-request.ts";
-import { ownCommand } from "./command.ts";
+import { clusterCommand } from "./command.ts";
 import { type CommandResult, Keyspace, KeyspaceLoader } from "./keyspace.ts";
 import { encodeMemberContext } from "./members.ts";
 import { MAX_BUMPED_REVISION } from "./mvcc.ts";
@@ -22,7 +22,7 @@ function bootstrapped(): Keyspace {
 const publication = { type: "memberAttributes", id: 1n, name: "a", clientUrls: [] } as const;
 
 function propose(keyspace: Keyspace, id: bigint, isLate: boolean): bigint {
-  keyspace.apply(ownCommand({ ...publication, bootstrap: { id, isLate } }));
+  keyspace.apply(clusterCommand({ ...publication, bootstrap: { id, isLate } }));
   return reloaded(keyspace).members.bootstrapId;
 }
 
@@ -37,15 +37,15 @@ test("the first bootstrap ID is permanent", () => {
 
 test("state from an older version accepts only a bootstrap ID that all members confirmed", () => {
   const keyspace = bootstrapped();
-  keyspace.apply(ownCommand(publication));
+  keyspace.apply(clusterCommand(publication));
   assert.deepEqual([propose(keyspace, 2n, false), propose(keyspace, 3n, true)], [0n, 3n]);
 });
 
 test("a revision bump keeps keys, compacts history, survives snapshots and never goes back", () => {
   let keyspace = new Keyspace();
   const request = { key: "k", value: "v", lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
-  const put = ownCommand({ type: "put", request });
-  const bump = (revision: number): CommandResult => keyspace.apply(ownCommand({ type: "bumpRevision", revision }));
+  const put = clusterCommand({ type: "put", request });
+  const bump = (revision: number): CommandResult => keyspace.apply(clusterCommand({ type: "bumpRevision", revision }));
   keyspace.apply(put);
   for (const revision of [2 ** 31 - 1, 2 ** 32 - 1, MAX_BUMPED_REVISION]) {
     assert.equal(bump(revision).revision, revision);

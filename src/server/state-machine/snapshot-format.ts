@@ -36,13 +36,13 @@ export const LEASE = 4;
 export const SUB = 8;
 
 /** Bytes before a block's content. */
-const BLOCK_PREFIX = 5;
+const BLOCK_PREFIX_BYTES = 5;
 
 /** A block that claims to be longer is damaged. Bytes; a single record is bounded by the largest request. */
 export const MAX_BLOCK_BYTES: number = 1 << 30;
 
 /** Bytes of a record beside its key and value, at most: flags, seven numbers of up to ten bytes, rounded up. */
-const MAX_RECORD_FRAME = 80;
+const MAX_RECORD_OVERHEAD_BYTES = 80;
 
 const TWO_32 = 4294967296;
 
@@ -58,16 +58,16 @@ const HIGH: 0 | 1 = LOW === 0 ? 1 : 0;
 export class BlockWriter {
   readonly #blockBytes: number;
   #bytes: Uint8Array;
-  #position: number = BLOCK_PREFIX;
+  #position: number = BLOCK_PREFIX_BYTES;
 
   /** @param blockBytes a block is full when it has this many bytes; one record may exceed it */
   constructor(blockBytes: number) {
     this.#blockBytes = blockBytes;
-    this.#bytes = new Uint8Array(blockBytes + MAX_RECORD_FRAME);
+    this.#bytes = new Uint8Array(blockBytes + MAX_RECORD_OVERHEAD_BYTES);
   }
 
   get isEmpty(): boolean {
-    return this.#position === BLOCK_PREFIX;
+    return this.#position === BLOCK_PREFIX_BYTES;
   }
 
   get isFull(): boolean {
@@ -76,14 +76,14 @@ export class BlockWriter {
 
   finish(kind: BlockKind): Uint8Array {
     const bytes = this.#bytes;
-    const length = this.#position - BLOCK_PREFIX + 1;
+    const length = this.#position - BLOCK_PREFIX_BYTES + 1;
     bytes[0] = length & 0xff;
     bytes[1] = (length >>> 8) & 0xff;
     bytes[2] = (length >>> 16) & 0xff;
     bytes[3] = length >>> 24;
     bytes[4] = kind;
     const block = bytes.subarray(0, this.#position);
-    this.#position = BLOCK_PREFIX;
+    this.#position = BLOCK_PREFIX_BYTES;
     return block;
   }
 
@@ -107,12 +107,13 @@ export class BlockWriter {
   }
 
   /** @param older this is an older version of the key of the record before */
-  record(record: KeyRecord, older: boolean): void {
+  record(record: KeyRecord, isOlder: boolean): void {
     const { key, value, deleted, lease, sub, modRevision } = record;
-    this.#reserve(MAX_RECORD_FRAME + key.length + value.length);
-    const flags = (older ? OLDER : 0) | (deleted ? TOMBSTONE : 0) | (lease === 0n ? 0 : LEASE) | (sub === 0 ? 0 : SUB);
+    this.#reserve(MAX_RECORD_OVERHEAD_BYTES + key.length + value.length);
+    const flags =
+      (isOlder ? OLDER : 0) | (deleted ? TOMBSTONE : 0) | (lease === 0n ? 0 : LEASE) | (sub === 0 ? 0 : SUB);
     this.#bytes[this.#position++] = flags;
-    if (!older) this.#byteString(key);
+    if (!isOlder) this.#byteString(key);
     this.#number(modRevision);
     if (sub !== 0) this.#number(sub);
     if (deleted) return;

@@ -66,7 +66,7 @@ export interface ImageContent {
 export type ImageState = Omit<ImageContent, "mvcc" | "leases">;
 export type StateEdit = (state: ImageState) => ImageState;
 
-export class Image implements KeyspaceImage {
+export class FrozenKeyspace implements KeyspaceImage {
   readonly revision: number;
   readonly compactRevision: number;
   readonly #content: ImageContent;
@@ -91,14 +91,14 @@ export class Image implements KeyspaceImage {
   }
 
   *chunks(chunkBytes: number, edit?: StateEdit): Generator<Uint8Array, void, undefined> {
-    this.#begin();
+    this.#beginRead();
     try {
       for (const block of this.#blocks(chunkBytes, edit?.(this.#content) ?? this.#content)) {
         yield block;
-        this.#check();
+        this.#checkPinned();
       }
     } finally {
-      this.#end();
+      this.#endRead();
     }
   }
 
@@ -127,7 +127,7 @@ export class Image implements KeyspaceImage {
     const cursor = this.#tree.cursor();
     for (let head = cursor.next(); head !== null; head = cursor.next()) {
       let record: KeyRecord | null = head;
-      while (record !== null && !isGone(record, floor)) {
+      while (record !== null && !isCompactedTombstone(record, floor)) {
         block.record(record, record !== head);
         records++;
         if (block.isFull) yield block.finish(BlockKind.records);
@@ -155,7 +155,7 @@ export class Image implements KeyspaceImage {
   }
 
   *#hash(upTo: number): Generator<void, KeyspaceHash, undefined> {
-    this.#begin();
+    this.#beginRead();
     try {
       const crc = new Crc32c();
       const floor = this.compactRevision;
@@ -164,7 +164,7 @@ export class Image implements KeyspaceImage {
       for (let head = cursor.next(); head !== null; head = cursor.next()) {
         let record: KeyRecord | null = head;
         let isFirst = true;
-        while (record !== null && !isGone(record, floor)) {
+        while (record !== null && !isCompactedTombstone(record, floor)) {
           if (record.modRevision <= upTo) {
             hashRecord(crc, record, isFirst);
             isFirst = false;
@@ -174,32 +174,32 @@ export class Image implements KeyspaceImage {
           if (sliceBytes >= HASH_SLICE_BYTES) {
             sliceBytes = 0;
             yield;
-            this.#check();
+            this.#checkPinned();
           }
           record = record.modRevision <= floor ? null : record.older;
         }
       }
       return { hash: crc.value, hashRevision: upTo, compactRevision: floor };
     } finally {
-      this.#end();
+      this.#endRead();
     }
   }
 
-  #begin(): void {
-    if (!this.#pin.held && !this.#content.mvcc.hold(this.#pin)) throw this.#overtaken();
+  #beginRead(): void {
+    if (!this.#pin.held && !this.#content.mvcc.reacquire(this.#pin)) throw this.#overtakenError();
     this.#readers++;
   }
 
-  #check(): void {
-    if (!this.#pin.held) throw this.#overtaken();
+  #checkPinned(): void {
+    if (!this.#pin.held) throw this.#overtakenError();
   }
 
-  #end(): void {
+  #endRead(): void {
     this.#readers--;
     if (this.#readers === 0) this.release();
   }
 
-  #overtaken(): QuorateError {
+  #overtakenError(): QuorateError {
     return new QuorateError(
       "IMAGE_OVERTAKEN",
       GrpcStatus.aborted,
@@ -210,7 +210,7 @@ export class Image implements KeyspaceImage {
 }
 
 /** Whether a record is a tombstone that nobody can see: all readable revisions are at or behind it. */
-function isGone(record: KeyRecord, floor: number): boolean {
+function isCompactedTombstone(record: KeyRecord, floor: number): boolean {
   return record.deleted && record.modRevision <= floor;
 }
 
@@ -245,18 +245,18 @@ function encodeState({ members, removedMembers, alarms, auth, bootstrapId, requi
   w.varint(auth.revision);
   w.tag(0x30);
   for (const change of auth.changes.toReversed()) {
-    const mark = w.written;
+    const start = w.written;
     writeAuthChange(w, change);
-    w.lengthSince(mark);
+    w.lengthSince(start);
     w.tag(0x2a);
   }
   for (const { memberId, alarm } of alarms.toReversed()) {
-    const mark = w.written;
+    const start = w.written;
     w.varint(alarm);
     w.tag(0x10);
     w.varint64(memberId);
     w.tag(0x08);
-    w.lengthSince(mark);
+    w.lengthSince(start);
     w.tag(0x22);
   }
   for (const id of removedMembers.toReversed()) {

@@ -4,10 +4,10 @@ import fc from "fast-check";
 import { QuorateError } from "../../errors.ts";
 import { Crc32c } from "./crc32c.ts";
 import { KeyspaceLoader } from "./keyspace.ts";
-import { bytesOf, codeOf, Driver, hashOf, loaded, putOp } from "./testing/driver.ts";
+import { bytesOf, codeOf, Driver, hashOf, loadSnapshot, putOp } from "./testing/driver.ts";
 
 /** Some of everything: leases, old versions, tombstones, a compaction, alarms. */
-function varied(): Driver {
+function createPopulatedDriver(): Driver {
   const driver = new Driver();
   driver.grant(2n ** 62n, 100);
   driver.grant(-1n, 5);
@@ -22,37 +22,37 @@ function varied(): Driver {
   return driver;
 }
 
-function throughAndThrough(driver: Driver): unknown {
+function observableState(driver: Driver): unknown {
   const { keyspace } = driver;
   return [
     hashOf(keyspace.freeze()),
     [keyspace.revision, keyspace.compactRevision, keyspace.keyCount, keyspace.liveBytes, keyspace.historyBytes],
-    driver.told(keyspace.compactRevision),
+    driver.changesFrom(keyspace.compactRevision),
     keyspace.leases.list().map((lease) => [lease, keyspace.leases.keys(lease.id)]),
     keyspace.alarms.list(),
   ];
 }
 
 test("a snapshot is read back in chunks with any borders", () => {
-  const driver = varied();
-  const expected = throughAndThrough(driver);
+  const driver = createPopulatedDriver();
+  const expected = observableState(driver);
   for (const written of [1, 500, 1 << 20]) {
     const bytes = bytesOf(driver.keyspace.freeze(), written);
     for (const read of [1, 7, 4096, bytes.length]) {
-      assert.deepEqual(throughAndThrough(new Driver(loaded(bytes, read))), expected);
+      assert.deepEqual(observableState(new Driver(loadSnapshot(bytes, read))), expected);
     }
   }
 });
 
 test("chunks stay near the wanted size, but for a record that is larger", () => {
-  const driver = varied();
+  const driver = createPopulatedDriver();
   const sizes = [...driver.keyspace.freeze().chunks(1000)].map(({ length }) => length);
   assert.equal(sizes.filter((size) => size > 2000).length, 1);
   assert.ok(sizes.length > 5);
 });
 
 test("an empty keyspace has a snapshot too", () => {
-  const keyspace = loaded(bytesOf(new Driver().keyspace.freeze()));
+  const keyspace = loadSnapshot(bytesOf(new Driver().keyspace.freeze()));
   assert.deepEqual([keyspace.revision, keyspace.compactRevision, keyspace.keyCount], [1, -1, 0]);
   new Driver(keyspace).put("a");
   assert.equal(keyspace.revision, 2);
@@ -111,51 +111,51 @@ test("the checksum is CRC-32C", () => {
 });
 
 test("a snapshot that ends early, goes on too long, or is of another kind or version is refused", () => {
-  const bytes = bytesOf(varied().keyspace.freeze(), 100);
+  const bytes = bytesOf(createPopulatedDriver().keyspace.freeze(), 100);
   for (let end = 0; end < bytes.length; end += end < 2000 ? 1 : 997) {
-    assert.throws(() => loaded(bytes.subarray(0, end)), { code: "SNAPSHOT_DAMAGED" }, `${end} bytes`);
+    assert.throws(() => loadSnapshot(bytes.subarray(0, end)), { code: "SNAPSHOT_DAMAGED" }, `${end} bytes`);
   }
   const longer = new Uint8Array(bytes.length + 1);
   longer.set(bytes);
-  assert.throws(() => loaded(longer), /unexpected data after its end/);
+  assert.throws(() => loadSnapshot(longer), /unexpected data after its end/);
   const other = bytes.slice();
   other[5] = 0x58;
-  assert.throws(() => loaded(other), /snapshot header is missing/);
+  assert.throws(() => loadSnapshot(other), /snapshot header is missing/);
   const newer = bytes.slice();
   newer[9] = 2;
-  assert.throws(() => loaded(newer), {
+  assert.throws(() => loadSnapshot(newer), {
     code: "SNAPSHOT_VERSION",
     message: /version 2, but this release reads version 1/,
   });
-  assert.throws(() => loaded(Uint8Array.of(255, 255, 255, 255)), /a block of 4294967295 bytes/);
+  assert.throws(() => loadSnapshot(Uint8Array.of(255, 255, 255, 255)), /a block of 4294967295 bytes/);
 });
 
 test("any damage is refused with an error, or gives a keyspace that works; nothing else happens", () => {
-  const bytes = bytesOf(varied().keyspace.freeze(), 200);
-  let refused = 0;
+  const bytes = bytesOf(createPopulatedDriver().keyspace.freeze(), 200);
+  let rejected = 0;
   fc.assert(
-    fc.property(fc.nat(5000), fc.integer({ min: 1, max: 255 }), fc.nat(3), (where, flip, count) => {
+    fc.property(fc.nat(5000), fc.integer({ min: 1, max: 255 }), fc.nat(3), (position, flip, count) => {
       const damaged = bytes.slice();
       for (let i = 0; i <= count; i++) {
-        const at = (where * (i + 1) * 31) % 6000;
-        damaged[at] = (damaged[at] ?? 0) ^ flip;
+        const offset = (position * (i + 1) * 31) % 6000;
+        damaged[offset] = (damaged[offset] ?? 0) ^ flip;
       }
       try {
-        const driver = new Driver(loaded(damaged));
-        throughAndThrough(driver);
+        const driver = new Driver(loadSnapshot(damaged));
+        observableState(driver);
         driver.compact(driver.keyspace.revision);
         while (driver.keyspace.sweep(10));
         driver.keys();
       } catch (error) {
         assert.ok(error instanceof QuorateError, String(error));
         assert.ok(["SNAPSHOT_DAMAGED", "SNAPSHOT_VERSION", "COMPACTED"].includes(error.code), error.code);
-        refused++;
+        rejected++;
       }
     }),
     { numRuns: 500 },
   );
   // About a fifth; most bytes are values.
-  assert.ok(refused > 20, `${refused} refused`);
+  assert.ok(rejected > 20, `${rejected} refused`);
 });
 
 test("a revision without changes, or more revisions than changes, is refused", () => {
@@ -167,27 +167,27 @@ test("a revision without changes, or more revisions than changes, is refused", (
   assert.equal(bytes[10], 3);
   const later = bytes.slice();
   later[10] = 4;
-  assert.throws(() => loaded(later), /2 changes for 3 revisions/);
+  assert.throws(() => loadSnapshot(later), /2 changes for 3 revisions/);
   // The most that a number can say must not make an array of that size.
   const huge = Uint8Array.of(15, 0, 0, 0, 1, 0x51, 0x4b, 0x45, 0x59, 1, ...HUGE, 0, ...bytes.subarray(12));
-  assert.throws(() => loaded(huge), /2 changes for 9007199254740990 revisions/);
+  assert.throws(() => loadSnapshot(huge), /2 changes for 9007199254740990 revisions/);
   driver.txn({ success: [putOp({ key: "c" }), putOp({ key: "d" })] });
   const gap = bytesOf(driver.keyspace.freeze());
   assert.equal(gap[10], 4);
   gap[10] = 5;
-  assert.throws(() => loaded(gap), /no change of revision 5/);
+  assert.throws(() => loadSnapshot(gap), /no change of revision 5/);
 });
 
 /** 2^53 - 1 as a varint. */
 const HUGE = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
 
 test("counts that do not agree with what came are refused", () => {
-  const bytes = bytesOf(varied().keyspace.freeze());
+  const bytes = bytesOf(createPopulatedDriver().keyspace.freeze());
   // The end block's content: four counts, the last bytes.
-  for (const back of [1, 2, 3, 4]) {
+  for (const fromEnd of [1, 2, 3, 4]) {
     const damaged = bytes.slice();
-    const at = damaged.length - back;
-    damaged[at] = (damaged[at] ?? 0) ^ 1;
+    const offset = damaged.length - fromEnd;
+    damaged[offset] = (damaged[offset] ?? 0) ^ 1;
     const loader = new KeyspaceLoader();
     assert.throws(() => loader.push(damaged), /leases, records, compacted-revision changes and live keys, expected/);
   }

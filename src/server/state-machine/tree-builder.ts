@@ -46,17 +46,17 @@ export class TreeBuilder<Tree> {
     if (nodes.length === 0) nodes = [makeLeaf(this.#owner, [], [])];
     while (nodes.length > 1) {
       const parents: Node[] = [];
-      const above: ByteString[] = [];
+      const parentSeparators: ByteString[] = [];
       // Even shares, so that no node is left with too few.
       const groups = Math.ceil(nodes.length / MAX_FANOUT);
       for (let group = 0; group < groups; group++) {
         const from = Math.floor((group * nodes.length) / groups);
         const to = Math.floor(((group + 1) * nodes.length) / groups);
-        if (group > 0) above.push(separators[from - 1] as ByteString);
+        if (group > 0) parentSeparators.push(separators[from - 1] as ByteString);
         parents.push(makeInner(this.#owner, separators.slice(from, to - 1), nodes.slice(from, to)));
       }
       nodes = parents;
-      separators = above;
+      separators = parentSeparators;
     }
     return this.#make(nodes[0] as Node, this.#owner, this.#size);
   }

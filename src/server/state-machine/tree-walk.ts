@@ -13,7 +13,7 @@ export class TreeCursor {
   readonly #nodes: Inner[] = [];
   readonly #next: number[] = [];
   #leaf: Leaf;
-  #at = 0;
+  #index = 0;
 
   constructor(root: Node) {
     this.#leaf = this.#firstLeaf(root);
@@ -22,9 +22,9 @@ export class TreeCursor {
   /** The next record, or null at the end. */
   next(): KeyRecord | null {
     for (;;) {
-      const record = this.#leaf.records[this.#at];
+      const record = this.#leaf.records[this.#index];
       if (record !== undefined) {
-        this.#at++;
+        this.#index++;
         return record;
       }
       const depth = this.#nodes.length - 1;
@@ -37,7 +37,7 @@ export class TreeCursor {
       } else {
         this.#next[depth] = index + 1;
         this.#leaf = this.#firstLeaf(node.children[index] as Node);
-        this.#at = 0;
+        this.#index = 0;
       }
     }
   }
@@ -58,16 +58,16 @@ export function ascend(
   node: Node,
   from: ByteString,
   to: ByteString | null,
-  living: boolean,
+  liveOnly: boolean,
   visitor: Visitor,
 ): boolean {
-  if (living && node.live === 0) return true;
+  if (liveOnly && node.live === 0) return true;
   if (!node.leaf) {
     const first = from === "" ? 0 : childIndex(node.separators, from);
     const last = to === null ? node.separators.length : childIndex(node.separators, to);
     // Only the outermost children can hold keys outside the range.
     for (let i = first; i <= last; i++) {
-      if (!ascend(node.children[i] as Node, i === first ? from : "", i === last ? to : null, living, visitor))
+      if (!ascend(node.children[i] as Node, i === first ? from : "", i === last ? to : null, liveOnly, visitor))
         return false;
     }
     return true;
@@ -76,7 +76,7 @@ export function ascend(
   const end = to === null ? keys.length : lowerBound(keys, to);
   for (let i = from === "" ? 0 : lowerBound(keys, from); i < end; i++) {
     const record = records[i] as KeyRecord;
-    if (living && record.deleted) continue;
+    if (liveOnly && record.deleted) continue;
     if (!visitor(record)) return false;
   }
   return true;
@@ -87,14 +87,14 @@ export function descend(
   node: Node,
   from: ByteString,
   to: ByteString | null,
-  living: boolean,
+  liveOnly: boolean,
   visitor: Visitor,
 ): boolean {
-  if (living && node.live === 0) return true;
+  if (liveOnly && node.live === 0) return true;
   if (!node.leaf) {
     const first = childIndex(node.separators, from);
     for (let i = to === null ? node.separators.length : childIndex(node.separators, to); i >= first; i--) {
-      if (!descend(node.children[i] as Node, from, to, living, visitor)) return false;
+      if (!descend(node.children[i] as Node, from, to, liveOnly, visitor)) return false;
     }
     return true;
   }
@@ -102,7 +102,7 @@ export function descend(
   for (let i = (to === null ? keys.length : lowerBound(keys, to)) - 1; i >= 0; i--) {
     if ((keys[i] as ByteString) < from) return true;
     const record = records[i] as KeyRecord;
-    if (living && record.deleted) continue;
+    if (liveOnly && record.deleted) continue;
     if (!visitor(record)) return false;
   }
   return true;
@@ -115,7 +115,7 @@ export function checkNode(
   to: ByteString | null,
   depth: number,
   depths: Set<number>,
-  root: boolean,
+  isRoot: boolean,
 ): number {
   if (sizeOf(node) > MAX_FANOUT) throw new InvariantViolation(`tree: a node of ${sizeOf(node)}`);
   if (node.leaf) {
@@ -131,7 +131,7 @@ export function checkNode(
     if (live !== node.live)
       throw new InvariantViolation(`tree: a leaf counts ${node.live} living records and has ${live}`);
     assert(node.keys.length === node.records.length, "tree: a leaf with more keys than records, or fewer");
-    assert(root || node.records.length > 0, "tree: an empty leaf");
+    assert(isRoot || node.records.length > 0, "tree: an empty leaf");
     return node.records.length;
   }
   assert(node.separators.length === node.children.length - 1, "tree: separators do not fit the children");

@@ -5,7 +5,7 @@ import { type KeyRecord, makeRecord, makeTombstone } from "./record.ts";
 import { Tree } from "./tree.ts";
 
 /** A tree and what it must hold, in order. */
-interface Pair {
+interface TreeAndModel {
   readonly tree: Tree;
   readonly model: KeyRecord[];
 }
@@ -16,23 +16,23 @@ function record(key: string, revision: number, deleted = false): KeyRecord {
     : makeRecord(key, revision, revision, 1, "", 0n, 0, false, null);
 }
 
-function setIn(model: KeyRecord[], one: KeyRecord): void {
-  const at = model.findIndex(({ key }) => key >= one.key);
-  if (at < 0) model.push(one);
-  else model.splice(at, model[at]?.key === one.key ? 1 : 0, one);
+function setInModel(model: KeyRecord[], entry: KeyRecord): void {
+  const index = model.findIndex(({ key }) => key >= entry.key);
+  if (index < 0) model.push(entry);
+  else model.splice(index, model[index]?.key === entry.key ? 1 : 0, entry);
 }
 
-function collect(walk: (visitor: (one: KeyRecord) => boolean) => void): KeyRecord[] {
+function collect(walk: (visitor: (entry: KeyRecord) => boolean) => void): KeyRecord[] {
   const found: KeyRecord[] = [];
-  walk((one) => found.push(one) > 0);
+  walk((entry) => found.push(entry) > 0);
   return found;
 }
 
-function inRange(model: readonly KeyRecord[], from: string, to: string | null, living: boolean): KeyRecord[] {
-  return model.filter(({ key, deleted }) => key >= from && (to === null || key < to) && !(living && deleted));
+function inRange(model: readonly KeyRecord[], from: string, to: string | null, liveOnly: boolean): KeyRecord[] {
+  return model.filter(({ key, deleted }) => key >= from && (to === null || key < to) && !(liveOnly && deleted));
 }
 
-function requireSame({ tree, model }: Pair): void {
+function assertMatchesModel({ tree, model }: TreeAndModel): void {
   tree.check();
   assert.equal(tree.size, model.length);
   assert.equal(tree.live, model.filter(({ deleted }) => !deleted).length);
@@ -41,7 +41,7 @@ function requireSame({ tree, model }: Pair): void {
     model,
   );
   const cursor = tree.cursor();
-  for (const one of model) assert.equal(cursor.next(), one);
+  for (const entry of model) assert.equal(cursor.next(), entry);
   assert.equal(cursor.next(), null);
   assert.equal(cursor.next(), null);
 }
@@ -54,78 +54,78 @@ const to = fc.oneof(key, fc.constant(null));
 const step = fc.oneof(
   {
     weight: 20,
-    arbitrary: fc.record({ type: fc.constant("set" as const), key, deleted: fc.boolean(), via: fc.boolean() }),
+    arbitrary: fc.record({ type: fc.constant("set" as const), key, deleted: fc.boolean(), getFirst: fc.boolean() }),
   },
   { weight: 8, arbitrary: fc.record({ type: fc.constant("delete" as const), key }) },
   { weight: 2, arbitrary: fc.record({ type: fc.constant("deleteRange" as const), from: key, to }) },
   { weight: 1, arbitrary: fc.record({ type: fc.constant("fill" as const), from: letter }) },
   { weight: 1, arbitrary: fc.record({ type: fc.constant("clone" as const) }) },
   { weight: 1, arbitrary: fc.record({ type: fc.constant("switch" as const), to: fc.nat(7) }) },
-  { weight: 4, arbitrary: fc.record({ type: fc.constant("look" as const), from: key, to, living: fc.boolean() }) },
+  { weight: 4, arbitrary: fc.record({ type: fc.constant("look" as const), from: key, to, liveOnly: fc.boolean() }) },
 );
 
 test("any interleaving of changes in any number of clones: each tree holds what its own array does", () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 10, maxLength: 150, size: "max" }), (steps) => {
-      const pairs: Pair[] = [{ tree: new Tree(), model: [] }];
-      let pair = pairs[0] as Pair;
+      const pairs: TreeAndModel[] = [{ tree: new Tree(), model: [] }];
+      let pair = pairs[0] as TreeAndModel;
       let revision = 1;
-      for (const each of steps) {
+      for (const action of steps) {
         const { tree, model } = pair;
-        switch (each.type) {
+        switch (action.type) {
           case "set": {
-            const one = record(each.key, ++revision, each.deleted);
+            const entry = record(action.key, ++revision, action.deleted);
             // As writers do: look, then replace.
-            if (each.via)
+            if (action.getFirst)
               assert.equal(
-                tree.get(each.key),
-                model.find((other) => other.key === each.key),
+                tree.get(action.key),
+                model.find((other) => other.key === action.key),
               );
-            tree.set(one);
-            setIn(model, one);
+            tree.set(entry);
+            setInModel(model, entry);
             break;
           }
           case "fill":
             for (let i = 0; i < 400; i++) {
-              const one = record(each.from + String((i * 77) % 400).padStart(3, "0"), ++revision, i % 7 === 0);
-              tree.set(one);
-              setIn(model, one);
+              const entry = record(action.from + String((i * 77) % 400).padStart(3, "0"), ++revision, i % 7 === 0);
+              tree.set(entry);
+              setInModel(model, entry);
             }
             break;
           case "delete": {
-            const at = model.findIndex((other) => other.key === each.key);
-            assert.equal(tree.delete(each.key), at >= 0);
-            if (at >= 0) model.splice(at, 1);
+            const index = model.findIndex((other) => other.key === action.key);
+            assert.equal(tree.delete(action.key), index >= 0);
+            if (index >= 0) model.splice(index, 1);
             break;
           }
           case "deleteRange":
-            for (const one of inRange(model, each.from, each.to, false)) {
-              assert.equal(tree.delete(one.key), true);
-              model.splice(model.indexOf(one), 1);
+            for (const entry of inRange(model, action.from, action.to, false)) {
+              assert.equal(tree.delete(entry.key), true);
+              model.splice(model.indexOf(entry), 1);
             }
             break;
           case "clone":
             if (pairs.length < 8) pairs.push({ tree: tree.clone(), model: [...model] });
             break;
           case "switch":
-            pair = pairs[each.to % pairs.length] as Pair;
+            pair = pairs[action.to % pairs.length] as TreeAndModel;
             break;
           case "look": {
-            const { from, living } = each;
-            const expected = inRange(model, from, each.to, living);
+            const { from, liveOnly } = action;
+            const expected = inRange(model, from, action.to, liveOnly);
             assert.deepEqual(
-              collect((visit) => tree.visit(from, each.to, living, visit)),
+              collect((visit) => tree.visit(from, action.to, liveOnly, visit)),
               expected,
             );
             assert.deepEqual(
-              collect((visit) => tree.visitDescending(from, each.to, living, visit)),
+              collect((visit) => tree.visitDescending(from, action.to, liveOnly, visit)),
               expected.toReversed(),
             );
-            assert.equal(tree.count(from, each.to), inRange(model, from, each.to, true).length);
+            assert.equal(tree.count(from, action.to), inRange(model, from, action.to, true).length);
           }
         }
       }
-      for (const one of pairs) requireSame(one);
+      for (const entry of pairs) assertMatchesModel(entry);
     }),
     { numRuns: 150 },
   );
@@ -137,22 +137,22 @@ test("a tree built from sorted records equals one grown record by record, and ca
       const builder = Tree.builder();
       const model: KeyRecord[] = [];
       for (let i = 0; i < size; i++) {
-        const one = record(`k${String(i).padStart(6, "0")}`, i + 2, i % 5 === 0);
-        assert.equal(builder.push(one), true);
-        assert.equal(builder.push(one), false);
-        model.push(one);
+        const entry = record(`k${String(i).padStart(6, "0")}`, i + 2, i % 5 === 0);
+        assert.equal(builder.push(entry), true);
+        assert.equal(builder.push(entry), false);
+        model.push(entry);
       }
       const tree = builder.finish();
-      requireSame({ tree, model });
+      assertMatchesModel({ tree, model });
       for (const changed of changes) {
-        const one = record(changed, 9999);
-        tree.set(one);
-        setIn(model, one);
-        const gone = model[model.length >> 1] as KeyRecord;
-        tree.delete(gone.key);
+        const entry = record(changed, 9999);
+        tree.set(entry);
+        setInModel(model, entry);
+        const removed = model[model.length >> 1] as KeyRecord;
+        tree.delete(removed.key);
         model.splice(model.length >> 1, 1);
       }
-      requireSame({ tree, model });
+      assertMatchesModel({ tree, model });
     }),
     { numRuns: 30 },
   );
@@ -163,15 +163,15 @@ test("growing keys leave full nodes behind, and a tree can be emptied from eithe
     const tree = new Tree();
     const model: KeyRecord[] = [];
     for (let i = 0; i < 5000; i++) {
-      const one = record(String(i).padStart(6, "0"), i + 2);
-      tree.set(one);
-      model.push(one);
+      const entry = record(String(i).padStart(6, "0"), i + 2);
+      tree.set(entry);
+      model.push(entry);
     }
-    requireSame({ tree, model });
+    assertMatchesModel({ tree, model });
     while (model.length > 0) {
-      const gone = (order === "up" ? model.shift() : model.pop()) as KeyRecord;
-      assert.equal(tree.delete(gone.key), true);
-      if (model.length % 1000 === 0) requireSame({ tree, model });
+      const removed = (order === "up" ? model.shift() : model.pop()) as KeyRecord;
+      assert.equal(tree.delete(removed.key), true);
+      if (model.length % 1000 === 0) assertMatchesModel({ tree, model });
     }
   }
 });
@@ -179,12 +179,12 @@ test("growing keys leave full nodes behind, and a tree can be emptied from eithe
 test("walks end when the visitor says so, and pass over tombstones if told to", () => {
   const tree = new Tree();
   for (let i = 0; i < 20_000; i++) tree.set(record(String(i).padStart(6, "0"), i + 2, i < 19_990));
-  const seen = collect((visit) => tree.visit("", null, true, (one) => visit(one) && one.key !== "019992"));
+  const seen = collect((visit) => tree.visit("", null, true, (entry) => visit(entry) && entry.key !== "019992"));
   assert.deepEqual(
     seen.map(({ key: found }) => found),
     ["019990", "019991", "019992"],
   );
-  const last = collect((visit) => tree.visitDescending("", "019995", true, (one) => visit(one) && false));
+  const last = collect((visit) => tree.visitDescending("", "019995", true, (entry) => visit(entry) && false));
   assert.deepEqual(
     last.map(({ key: found }) => found),
     ["019994"],
@@ -193,25 +193,25 @@ test("walks end when the visitor says so, and pass over tombstones if told to", 
 
 test("a write right after a look finds its leaf also if that was split, joined or cloned in between", () => {
   for (const between of ["split", "join", "clone"] as const) {
-    for (let looked = 0; looked < 60; looked++) {
+    for (let keyIndex = 0; keyIndex < 60; keyIndex++) {
       const tree = new Tree();
       const model: KeyRecord[] = [];
       const set = (name: string, revision: number): void => {
-        const one = record(name, revision);
-        tree.set(one);
-        setIn(model, one);
+        const entry = record(name, revision);
+        tree.set(entry);
+        setInModel(model, entry);
       };
       for (let i = 0; i < 60; i++) set(`k${String(i).padStart(2, "0")}`, 2);
-      const name = `k${String(looked).padStart(2, "0")}`;
+      const name = `k${String(keyIndex).padStart(2, "0")}`;
       tree.get(name);
       if (between === "split") for (let i = 0; i < 40; i++) tree.set(record(`k${String(i).padStart(2, "0")}x`, 3));
       if (between === "join") {
-        for (const one of model.filter(({ key: other }) => other !== name)) {
-          tree.delete(one.key);
+        for (const entry of model.filter(({ key: other }) => other !== name)) {
+          tree.delete(entry.key);
           tree.get(name);
-          const again = record(name, one.modRevision + 1);
-          tree.set(again);
-          assert.equal(tree.get(name), again);
+          const replacement = record(name, entry.modRevision + 1);
+          tree.set(replacement);
+          assert.equal(tree.get(name), replacement);
         }
         model.splice(0, model.length);
       }
@@ -233,34 +233,34 @@ test("a write of the key behind a deleted one reaches the tree also if its leaf 
     if (step < 0) names.reverse();
     for (const [i, name] of names.slice(1).entries()) {
       tree.delete(names[i] as string);
-      const one = record(name, i + 3);
-      tree.set(one);
-      assert.equal(tree.get(name), one);
+      const entry = record(name, i + 3);
+      tree.set(entry);
+      assert.equal(tree.get(name), entry);
     }
     tree.check();
   }
 });
 
 test("dead subtrees are not looked into: a queue's consumed head does not slow down reads of its front", () => {
-  let looks = 0;
+  let recordReads = 0;
   const builder = Tree.builder();
   for (let i = 0; i < 20_000; i++) {
     const deleted = i < 19_990;
-    const one = { ...record(String(i).padStart(6, "0"), i + 2) };
-    Object.defineProperty(one, "deleted", {
+    const entry = { ...record(String(i).padStart(6, "0"), i + 2) };
+    Object.defineProperty(entry, "deleted", {
       get() {
-        looks++;
+        recordReads++;
         return deleted;
       },
     });
-    builder.push(one);
+    builder.push(entry);
   }
   const tree = builder.finish();
-  looks = 0;
+  recordReads = 0;
   assert.equal(collect((visit) => tree.visit("", null, true, visit)).length, 10);
   assert.equal(collect((visit) => tree.visitDescending("", "019992", true, visit)).length, 2);
   assert.equal(tree.count("", "019992"), 2);
-  assert.ok(looks < 200, `looked at ${looks} records`);
+  assert.ok(recordReads < 200, `looked at ${recordReads} records`);
 });
 
 test("a tree that only grew at its end can be emptied from its end, whatever its size", () => {

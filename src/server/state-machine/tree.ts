@@ -48,7 +48,7 @@ export class Tree {
    */
   #soughtKey: ByteString | null = null;
   readonly #slots: number[] = [];
-  #at = 0;
+  #leafIndex = 0;
   #found: KeyRecord | undefined;
 
   constructor() {
@@ -87,7 +87,7 @@ export class Tree {
     }
     const at = lowerBound(node.keys, key);
     this.#soughtKey = key;
-    this.#at = at;
+    this.#leafIndex = at;
     this.#found = at < node.keys.length && node.keys[at] === key ? node.records[at] : undefined;
     return this.#found;
   }
@@ -96,13 +96,13 @@ export class Tree {
   set(record: KeyRecord): void {
     const old = this.#found === record.older ? this.#found : this.get(record.key);
     const leaf = this.#ownPath((record.deleted ? 0 : 1) - (old === undefined || old.deleted ? 0 : 1));
-    const at = this.#at;
+    const at = this.#leafIndex;
     if (old !== undefined) {
       leaf.records[at] = record;
       this.#found = record;
       return;
     }
-    this.#forgetSearch();
+    this.#clearSearchCache();
     insertAt(leaf.keys, at, record.key);
     insertAt(leaf.records, at, record);
     this.#size++;
@@ -114,11 +114,11 @@ export class Tree {
     const record = this.get(key);
     if (record === undefined) return false;
     const leaf = this.#ownPath(record.deleted ? 0 : -1);
-    this.#forgetSearch();
-    removeAt(leaf.keys, this.#at);
-    removeAt(leaf.records, this.#at);
+    this.#clearSearchCache();
+    removeAt(leaf.keys, this.#leafIndex);
+    removeAt(leaf.records, this.#leafIndex);
     this.#size--;
-    if (leaf.records.length < MIN_FANOUT) this.#refill();
+    if (leaf.records.length < MIN_FANOUT) this.#rebalance();
     return true;
   }
 
@@ -127,13 +127,13 @@ export class Tree {
    * @param living pass over tombstones
    * @returns false if the visitor ended it
    */
-  visit(from: ByteString, to: ByteString | null, living: boolean, visitor: Visitor): boolean {
-    return ascend(this.#root, from, to, living, visitor);
+  visit(from: ByteString, to: ByteString | null, liveOnly: boolean, visitor: Visitor): boolean {
+    return ascend(this.#root, from, to, liveOnly, visitor);
   }
 
   /** As `visit`, from the largest key down. */
-  visitDescending(from: ByteString, to: ByteString | null, living: boolean, visitor: Visitor): boolean {
-    return descend(this.#root, from, to, living, visitor);
+  visitDescending(from: ByteString, to: ByteString | null, liveOnly: boolean, visitor: Visitor): boolean {
+    return descend(this.#root, from, to, liveOnly, visitor);
   }
 
   /** Walks over all records, tombstones among them, in ascending order. Good until the tree is next changed. */
@@ -161,7 +161,7 @@ export class Tree {
     return rank;
   }
 
-  #forgetSearch(): void {
+  #clearSearchCache(): void {
     this.#soughtKey = null;
     this.#found = undefined;
   }
@@ -198,13 +198,13 @@ export class Tree {
     const slots = this.#slots;
     const depth = path.length;
     // Keys that only grow (numbered jobs, dates) would leave half-empty nodes behind: cut the newest off instead.
-    let last = at === leaf.records.length - 1;
-    for (let i = 0; last && i < depth; i++) last = slots[i] === (path[i] as Inner).children.length - 1;
+    let isAppend = at === leaf.records.length - 1;
+    for (let i = 0; isAppend && i < depth; i++) isAppend = slots[i] === (path[i] as Inner).children.length - 1;
     let node: Node = leaf;
     for (let level = depth - 1; sizeOf(node) > MAX_FANOUT; level--) {
       // An inner node keeps two children at least: a child alone would have no neighbour to join.
-      const newest = node.leaf ? 1 : 2;
-      const halves = splitNode(node, last ? sizeOf(node) - newest : sizeOf(node) >>> 1, this.#owner);
+      const rightSize = node.leaf ? 1 : 2;
+      const halves = splitNode(node, isAppend ? sizeOf(node) - rightSize : sizeOf(node) >>> 1, this.#owner);
       if (level < 0) {
         this.#root = makeInner(this.#owner, [halves.separator], [halves.left, halves.right]);
         return;
@@ -219,7 +219,7 @@ export class Tree {
   }
 
   /** Joins the small node at the end of the path with a neighbour, then its ancestors as far as needed. */
-  #refill(): void {
+  #rebalance(): void {
     const path = this.#innerPath();
     for (let level = path.length - 1; level >= 0; level--) {
       const parent = path[level] as Inner;

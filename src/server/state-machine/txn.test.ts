@@ -4,11 +4,11 @@ import type { Compare, RangeRequest, RequestOp } from "../../shared/wire/kv.ts";
 import { encodeCommand } from "./command.ts";
 import {
   codeOf,
+  DEFAULT_COMPARE,
+  DEFAULT_PUT,
   Driver,
   deleteOp,
-  NO_COMPARE,
-  NO_PUT,
-  NO_TXN,
+  EMPTY_TXN,
   plain,
   putOp,
   rangeOp,
@@ -17,7 +17,7 @@ import {
 import { hasPuts, isReadOnly, isSerializable, MAX_KEYS_READ } from "./txn.ts";
 
 function holds(driver: Driver, compare: Partial<Compare>): boolean {
-  return driver.txn({ compare: [{ ...NO_COMPARE, ...compare }] }).succeeded;
+  return driver.txn({ compare: [{ ...DEFAULT_COMPARE, ...compare }] }).succeeded;
 }
 
 test("a put bumps the revision also with an equal value, counts versions, and starts anew after a deletion", () => {
@@ -33,7 +33,7 @@ test("a put bumps the revision also with an equal value, counts versions, and st
   assert.deepEqual(driver.get("k"), { key: "k", createRevision: 5, modRevision: 5, version: 1, value: "w", lease: 0n });
   assert.deepEqual(driver.get("k", 3)?.version, 2);
   assert.equal(driver.get("k", 4), null);
-  assert.deepEqual(driver.told(2), ["k@2", "k@3<v", "k!@4<v", "k@5"]);
+  assert.deepEqual(driver.changesFrom(2), ["k@2", "k@3<v", "k!@4<v", "k@5"]);
 });
 
 test("deleting nothing does not bump the revision, deleting a range bumps it once", () => {
@@ -43,7 +43,7 @@ test("deleting nothing does not bump the revision, deleting a range bumps it onc
   assert.equal(driver.keyspace.revision, 4);
   assert.equal(driver.delete("b", { rangeEnd: "\0" }).deleted, 2);
   assert.equal(driver.keyspace.revision, 5);
-  assert.deepEqual(driver.told(5), ["b!@5<", "c!@5<"]);
+  assert.deepEqual(driver.changesFrom(5), ["b!@5<", "c!@5<"]);
   assert.deepEqual(driver.delete("a").prevKvs, []);
 });
 
@@ -180,13 +180,13 @@ test("operations see the ones before, share one revision, and answer with it", (
     ],
   );
   assert.equal(driver.keyspace.revision, 3);
-  assert.deepEqual(driver.told(3), ["a@3<old", "b@3"]);
+  assert.deepEqual(driver.changesFrom(3), ["a@3<old", "b@3"]);
 });
 
 test("a transaction that writes nothing keeps the revision, whichever way it goes", () => {
   const driver = new Driver();
   driver.put("a");
-  const never: Compare = { ...NO_COMPARE, target: 0, result: 0, version: 5 };
+  const never: Compare = { ...DEFAULT_COMPARE, target: 0, result: 0, version: 5 };
   driver.txn({ compare: [never], success: [putOp({ key: "b" })] });
   driver.txn({ success: [deleteOp({ key: "x" }), rangeOp({ key: "a" })] });
   driver.txn({});
@@ -199,7 +199,7 @@ test("a transaction that writes nothing keeps the revision, whichever way it goe
 
 test("inner transactions: all comparisons are made before any write, answers nest, their header is empty", () => {
   const driver = new Driver();
-  const absent: Compare = { ...NO_COMPARE, target: 0, result: 0, version: 0 };
+  const absent: Compare = { ...DEFAULT_COMPARE, target: 0, result: 0, version: 0 };
   const { responses } = driver.txn({
     success: [
       putOp({ key: "k", value: "outer" }),
@@ -251,7 +251,7 @@ test("one transaction may put a key and then delete it: both are told, with the 
   });
   assert.equal(driver.get("k"), null);
   assert.equal(driver.get("k", 2)?.value, "before");
-  assert.deepEqual(driver.told(3), ["k@3<before", "k!@3<before"]);
+  assert.deepEqual(driver.changesFrom(3), ["k@3<before", "k!@3<before"]);
   driver.compact(3);
   while (driver.keyspace.sweep(1));
   assert.deepEqual([driver.keyspace.historyBytes, driver.keyspace.liveBytes, driver.keyspace.keyCount], [0, 0, 0]);
@@ -259,28 +259,28 @@ test("one transaction may put a key and then delete it: both are told, with the 
 
 test("which transactions need the log, and which have puts", () => {
   const read = rangeOp({ serializable: true });
-  assert.equal(isReadOnly(NO_TXN), true);
-  assert.equal(isReadOnly({ ...NO_TXN, success: [read], failure: [read] }), true);
-  assert.equal(isReadOnly({ ...NO_TXN, failure: [deleteOp({})] }), false);
-  assert.equal(isReadOnly({ ...NO_TXN, success: [txnOp({ success: [read] })] }), false);
-  assert.equal(isSerializable({ ...NO_TXN, success: [read] }), true);
-  assert.equal(isSerializable({ ...NO_TXN, success: [read, rangeOp({})] }), false);
-  assert.equal(hasPuts({ ...NO_TXN, failure: [txnOp({ failure: [putOp({})] })] }), true);
-  assert.equal(hasPuts({ ...NO_TXN, success: [deleteOp({}), txnOp({})] }), false);
+  assert.equal(isReadOnly(EMPTY_TXN), true);
+  assert.equal(isReadOnly({ ...EMPTY_TXN, success: [read], failure: [read] }), true);
+  assert.equal(isReadOnly({ ...EMPTY_TXN, failure: [deleteOp({})] }), false);
+  assert.equal(isReadOnly({ ...EMPTY_TXN, success: [txnOp({ success: [read] })] }), false);
+  assert.equal(isSerializable({ ...EMPTY_TXN, success: [read] }), true);
+  assert.equal(isSerializable({ ...EMPTY_TXN, success: [read, rangeOp({})] }), false);
+  assert.equal(hasPuts({ ...EMPTY_TXN, failure: [txnOp({ failure: [putOp({})] })] }), true);
+  assert.equal(hasPuts({ ...EMPTY_TXN, success: [deleteOp({}), txnOp({})] }), false);
   const driver = new Driver();
   driver.put("k", "v");
-  const { succeeded, responses } = driver.keyspace.readTxn({ ...NO_TXN, success: [rangeOp({})] });
+  const { succeeded, responses } = driver.keyspace.readTxn({ ...EMPTY_TXN, success: [rangeOp({})] });
   assert.deepEqual([succeeded, responses.length, responses[0]?.revision], [true, 1, 2]);
   assert.equal(
-    codeOf(() => driver.keyspace.readTxn({ ...NO_TXN, success: [rangeOp({ revision: 3 })] })),
+    codeOf(() => driver.keyspace.readTxn({ ...EMPTY_TXN, success: [rangeOp({ revision: 3 })] })),
     "FUTURE_REVISION",
   );
-  assert.throws(() => driver.keyspace.readTxn({ ...NO_TXN, success: [putOp({})] }), /must go through the log/);
+  assert.throws(() => driver.keyspace.readTxn({ ...EMPTY_TXN, success: [putOp({})] }), /must go through the log/);
 });
 
 test("a command that no member can read is an error result and changes nothing", () => {
   const { keyspace } = new Driver();
-  const good = encodeCommand({ type: "put", request: { ...NO_PUT, value: "v" } });
+  const good = encodeCommand({ type: "put", request: { ...DEFAULT_PUT, value: "v" } });
   for (const bytes of [good.subarray(0, 3), Uint8Array.of(8, 0)]) {
     const result = keyspace.apply(bytes);
     assert.equal(result.type, "error");

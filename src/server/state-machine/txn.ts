@@ -26,7 +26,7 @@ import {
 import type { Leases } from "./leases.ts";
 import type { Mvcc } from "./mvcc.ts";
 import type { OperationCounts } from "./operation-counts.ts";
-import { executeRange, keysAnswered, upperBound } from "./range.ts";
+import { executeRange, maxKeysReturned, upperBound } from "./range.ts";
 import type { KeyRecord } from "./record.ts";
 
 /**
@@ -44,7 +44,7 @@ export interface State {
 }
 
 /** What the two passes over a transaction keep track of. */
-interface Run {
+interface TxnContext {
   /** Whether the comparisons held, for each transaction that runs, in execution order. */
   readonly outcomes: boolean[];
   nextOutcome: number;
@@ -118,11 +118,11 @@ function remove(state: State, record: KeyRecord): void {
  * @throws QuorateError before any change
  */
 export function applyTxn(state: State, request: TxnRequest, respond: boolean): TxnResult {
-  const run: Run = { outcomes: [], nextOutcome: 0, keysRead: 0, puts: 0, executed: 0 };
-  plan(state, request, run);
+  const context: TxnContext = { outcomes: [], nextOutcome: 0, keysRead: 0, puts: 0, executed: 0 };
+  plan(state, request, context);
   const responses: ResponseOp[] = [];
-  const succeeded = execute(state, request, run, respond ? responses : null);
-  if (run.executed > 1) state.counts.txns++;
+  const succeeded = execute(state, request, context, respond ? responses : null);
+  if (context.executed > 1) state.counts.txns++;
   return { succeeded, responses };
 }
 
@@ -132,39 +132,39 @@ export function executeReadOnly(state: State, request: TxnRequest): TxnResult {
   return applyTxn(state, request, true);
 }
 
-function plan(state: State, request: TxnRequest, run: Run): void {
+function plan(state: State, request: TxnRequest, context: TxnContext): void {
   const { mvcc } = state;
-  const succeeded = request.compare.every((compare) => holds(mvcc, compare));
-  run.outcomes.push(succeeded);
+  const succeeded = request.compare.every((compare) => evaluateCompare(mvcc, compare));
+  context.outcomes.push(succeeded);
   for (const op of succeeded ? request.success : request.failure) {
-    if (op.type === "txn") plan(state, op.request, run);
-    else check(state, op, run);
+    if (op.type === "txn") plan(state, op.request, context);
+    else check(state, op, context);
   }
 }
 
-function check(state: State, op: RequestOp, run: Run): void {
+function check(state: State, op: RequestOp, context: TxnContext): void {
   const { mvcc } = state;
   if (op.type === "put") {
-    run.puts++;
+    context.puts++;
     checkPrevious(state, op.request);
     checkLease(state, op.request);
   } else if (op.type === "range") {
     const { revision } = op.request;
     if (revision > mvcc.revision) throw etcdErrors.futureRevision();
     if (revision !== 0 && revision < mvcc.compactRevision) throw etcdErrors.compacted();
-    run.keysRead += keysAnswered(mvcc, op.request, run.puts, MAX_KEYS_READ + 1);
-    if (run.keysRead > MAX_KEYS_READ) throw etcdErrors.requestTooLarge();
+    context.keysRead += maxKeysReturned(mvcc, op.request, context.puts, MAX_KEYS_READ + 1);
+    if (context.keysRead > MAX_KEYS_READ) throw etcdErrors.requestTooLarge();
   }
 }
 
 /** Runs the planned branch and appends to `responses`. Returns whether the comparisons held. */
-function execute(state: State, request: TxnRequest, run: Run, responses: ResponseOp[] | null): boolean {
+function execute(state: State, request: TxnRequest, context: TxnContext, responses: ResponseOp[] | null): boolean {
   const { mvcc, counts } = state;
-  const held = run.outcomes[run.nextOutcome++] === true;
+  const succeeded = context.outcomes[context.nextOutcome++] === true;
   counts.ranges += request.compare.length;
-  run.executed += request.compare.length;
-  for (const op of held ? request.success : request.failure) {
-    if (op.type !== "txn") run.executed++;
+  context.executed += request.compare.length;
+  for (const op of succeeded ? request.success : request.failure) {
+    if (op.type !== "txn") context.executed++;
     switch (op.type) {
       case "range":
         counts.ranges++;
@@ -182,7 +182,7 @@ function execute(state: State, request: TxnRequest, run: Run, responses: Respons
       }
       case "txn": {
         const inner: ResponseOp[] = [];
-        const succeeded = execute(state, op.request, run, responses === null ? null : inner);
+        const succeeded = execute(state, op.request, context, responses === null ? null : inner);
         // etcd leaves the header of an inner transaction empty.
         responses?.push({ type: "txn", revision: 0, result: { succeeded, responses: inner } });
         break;
@@ -191,7 +191,7 @@ function execute(state: State, request: TxnRequest, run: Run, responses: Respons
         break;
     }
   }
-  return held;
+  return succeeded;
 }
 
 function put({ mvcc, leases, counts }: State, request: PutRequest): PutResult {
@@ -199,8 +199,8 @@ function put({ mvcc, leases, counts }: State, request: PutRequest): PutResult {
   const previous = mvcc.get(request.key);
   const value = request.ignoreValue ? (previous?.value ?? "") : request.value;
   // The lease's own number, so that records share one object.
-  const wanted = request.ignoreLease ? (previous?.lease ?? 0n) : request.lease;
-  const lease = wanted === 0n ? 0n : (leases.get(wanted)?.id ?? 0n);
+  const leaseId = request.ignoreLease ? (previous?.lease ?? 0n) : request.lease;
+  const lease = leaseId === 0n ? 0n : (leases.get(leaseId)?.id ?? 0n);
   leases.attach(previous?.key ?? request.key, lease, previous?.lease ?? 0n);
   mvcc.put(request.key, value, lease);
   return request.prevKv ? { prevKv: previous } : NO_PREVIOUS;
@@ -215,22 +215,22 @@ function checkPrevious({ mvcc }: State, { key, ignoreValue, ignoreLease }: PutRe
 }
 
 /** Whether a comparison holds for all keys in its range. */
-function holds(mvcc: Mvcc, compare: Compare): boolean {
-  if (compare.rangeEnd === "") return holdsFor(mvcc.get(compare.key), compare);
+function evaluateCompare(mvcc: Mvcc, compare: Compare): boolean {
+  if (compare.rangeEnd === "") return evaluateForKey(mvcc.get(compare.key), compare);
   let found = false;
-  let held = true;
+  let succeeded = true;
   mvcc.visit(compare.key, upperBound(compare.rangeEnd), (record) => {
     found = true;
-    held = holdsFor(record, compare);
-    return held;
+    succeeded = evaluateForKey(record, compare);
+    return succeeded;
   });
-  return found ? held : holdsFor(null, compare);
+  return found ? succeeded : evaluateForKey(null, compare);
 }
 
-function holdsFor(kv: KeyValue | null, compare: Compare): boolean {
+function evaluateForKey(kv: KeyValue | null, compare: Compare): boolean {
   // No value at all can be told apart from an empty one by no client, so nothing holds for it, not even "not equal".
   if (kv === null && compare.target === CompareTarget.value) return false;
-  const order = orderOf(kv, compare);
+  const order = compareTarget(kv, compare);
   switch (compare.result) {
     case CompareResult.equal:
       return order === 0;
@@ -247,7 +247,7 @@ function holdsFor(kv: KeyValue | null, compare: Compare): boolean {
 }
 
 /** Negative, 0 or positive, as what a key has is less than, equal to or greater than what it is compared with. */
-function orderOf(kv: KeyValue | null, compare: Compare): number {
+function compareTarget(kv: KeyValue | null, compare: Compare): number {
   switch (compare.target) {
     case CompareTarget.version:
       return (kv?.version ?? 0) - compare.version;

@@ -48,7 +48,7 @@ export class WatcherState implements Watcher {
   /** Null: paused, or over. */
   cohort: Cohort | null = null;
   /** Where it goes on; counts while it has no cohort. */
-  ownNext: number;
+  ownNextRevision: number;
   /** Events found for it in the current pass. */
   pending: WatchEvent[] | null = null;
   /** The number of watchers whose `pending` begins with the same change. */
@@ -58,11 +58,11 @@ export class WatcherState implements Watcher {
     this.#owner = owner;
     this.request = request;
     this.sink = sink;
-    this.ownNext = nextRevision;
+    this.ownNextRevision = nextRevision;
   }
 
   get nextRevision(): number {
-    return this.cohort === null ? this.ownNext : this.cohort.nextRevision;
+    return this.cohort === null ? this.ownNextRevision : this.cohort.nextRevision;
   }
 
   get synced(): boolean {
@@ -78,9 +78,9 @@ export class WatcherState implements Watcher {
   }
 
   /** Leaves its cohort, if any, and keeps its place. */
-  leave(): void {
+  leaveCohort(): void {
     if (this.cohort === null) return;
-    this.ownNext = this.cohort.nextRevision;
+    this.ownNextRevision = this.cohort.nextRevision;
     this.cohort.members.delete(this);
     this.cohort = null;
   }

@@ -27,8 +27,8 @@ test("every watcher sees exactly its changes from its start on, in order, or is 
         slowness: fc.nat(2),
       }),
     },
-    { weight: 3, arbitrary: fc.record({ op: fc.constant("resume" as const), who: fc.nat(20) }) },
-    { weight: 1, arbitrary: fc.record({ op: fc.constant("cancel" as const), who: fc.nat(20) }) },
+    { weight: 3, arbitrary: fc.record({ op: fc.constant("resume" as const), watcherIndex: fc.nat(20) }) },
+    { weight: 1, arbitrary: fc.record({ op: fc.constant("cancel" as const), watcherIndex: fc.nat(20) }) },
     { weight: 1, arbitrary: fc.record({ op: fc.constant("compact" as const), back: fc.nat(6) }) },
     { weight: 1, arbitrary: fc.record({ op: fc.constant("replace" as const), ahead: fc.nat(3) }) },
   );
@@ -51,14 +51,14 @@ test("every watcher sees exactly its changes from its start on, in order, or is 
             client.seen,
             wanted.map((record) => `${record.deleted ? "delete" : "put"} ${record.key}@${record.modRevision}`),
           );
-          if (client.over) assert.ok(upTo < (client.compactedAt ?? 0), "ended though it had all it needs");
-          for (const { kv, prevKv } of client.told) {
+          if (client.ended) assert.ok(upTo < (client.compactedAt ?? 0), "ended though it had all it needs");
+          for (const { kv, prevKv } of client.received) {
             if (!watcher.request.prevKv) assert.equal(prevKv, null);
             else if (prevKv !== null) assert.ok(prevKv.key === kv.key && prevKv.modRevision < kv.modRevision);
             else if (kv.version > 1) assert.ok(kv.modRevision <= history.compactRevision);
           }
         }
-        assert.equal(hub.size, watchers.filter(({ client, cancelled }) => !client.over && !cancelled).length);
+        assert.equal(hub.size, watchers.filter(({ client, cancelled }) => !client.ended && !cancelled).length);
         assert.ok(!hub.hasWork || woken, "work to do, and nobody was woken for it");
       };
 
@@ -85,15 +85,15 @@ test("every watcher sees exactly its changes from its start on, in order, or is 
             break;
           }
           case "resume": {
-            const found = watchers[each.who];
-            if (found === undefined || found.client.over) break;
+            const found = watchers[each.watcherIndex];
+            if (found === undefined || found.client.ended) break;
             found.client.paused = false;
             found.watcher.resume();
             break;
           }
           case "cancel": {
-            const found = watchers[each.who];
-            if (found === undefined || found.client.over) break;
+            const found = watchers[each.watcherIndex];
+            if (found === undefined || found.client.ended) break;
             found.cancelled = true;
             found.watcher.cancel();
             break;
@@ -113,16 +113,17 @@ test("every watcher sees exactly its changes from its start on, in order, or is 
       hub.publish();
       for (let rounds = 0; rounds < 1_000; rounds++) {
         for (const { watcher, client, cancelled } of watchers) {
-          if (!client.paused || client.over || cancelled) continue;
+          if (!client.paused || client.ended || cancelled) continue;
           client.paused = false;
           watcher.resume();
         }
-        if (!hub.catchUp(5) && watchers.every(({ client, cancelled }) => !client.paused || client.over || cancelled))
+        if (!hub.catchUp(5) && watchers.every(({ client, cancelled }) => !client.paused || client.ended || cancelled))
           break;
       }
       check();
       for (const { watcher, client, cancelled } of watchers) {
-        if (!client.over && !cancelled) assert.ok(watcher.nextRevision > history.revision, "never came to the present");
+        if (!client.ended && !cancelled)
+          assert.ok(watcher.nextRevision > history.revision, "never came to the present");
       }
     }),
     { numRuns: 400 },

@@ -35,10 +35,10 @@ test("a delete event has only its key and revision; previous versions come on re
   history.change("-a");
   hub.publish();
   assert.deepEqual(
-    client.told.map(({ prevKv }) => prevKv?.value ?? null),
+    client.received.map(({ prevKv }) => prevKv?.value ?? null),
     [null, "a@2", "a@3"],
   );
-  const gone = client.told[2]?.kv;
+  const gone = client.received[2]?.kv;
   assert.ok(gone !== undefined);
   assert.deepEqual(
     [gone.key, gone.value, gone.createRevision, gone.version, gone.modRevision, gone.lease],
@@ -117,8 +117,8 @@ test("who starts below the compacted revision is told so; at it the changes are 
   assert.equal(below.compactedAt, 5);
   assert.deepEqual(below.seen, []);
   assert.deepEqual(at.seen, ["put a@5", "put a@6", "put a@7", "put a@8", "put a@9"]);
-  assert.equal(at.told[0]?.prevKv, null, "the version before the compacted revision is gone");
-  assert.equal(at.told[1]?.prevKv?.modRevision, 5);
+  assert.equal(at.received[0]?.prevKv, null, "the version before the compacted revision is gone");
+  assert.equal(at.received[1]?.prevKv?.modRevision, 5);
   assert.equal(hub.size, 1);
 });
 
@@ -237,8 +237,8 @@ test("a put among a million watchers looks at a few dozen places", () => {
   assert.equal(hub.size, 1_000_002);
   for (let n = 0; n < 10; n++) history.change("other");
   hub.publish();
-  assert.equal(single.told.length, 10);
-  assert.equal(range.told.length, 10);
+  assert.equal(single.received.length, 10);
+  assert.equal(range.received.length, 10);
   assert.ok(hub.counters.lookups < 10 * 60, `${hub.counters.lookups} lookups for 10 puts`);
 });
 
@@ -273,7 +273,7 @@ test("who lags does not pay for all others that watch the same key, and neither 
   const alone = new Client();
   hub.watch(request("a", "", 2), alone);
   while (hub.catchUp(1_000));
-  assert.equal(alone.told.length, 1_000);
+  assert.equal(alone.received.length, 1_000);
   assert.ok(hub.counters.lookups < 10_000, `${hub.counters.lookups} lookups for one that lags`);
 
   const many = Array.from({ length: 100 }, () => new Client());
@@ -282,5 +282,5 @@ test("who lags does not pay for all others that watch the same key, and neither 
   hub.catchUp(1_000);
   assert.ok(hub.counters.changes - changes < 10, "a slice of work is as long as it is to be");
   while (hub.catchUp(100_000));
-  for (const { told } of many) assert.equal(told.length, 1_000);
+  for (const { received } of many) assert.equal(received.length, 1_000);
 });

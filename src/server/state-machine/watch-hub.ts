@@ -31,12 +31,12 @@ export interface WatchCounters {
 }
 
 /** The work (changes visited and events found) in one pass, so that what it gathers is bounded. */
-const PUBLISH_PASS = 100_000;
-const CATCH_UP_PASS = 1_000;
+const MAX_PUBLISH_PASS_WORK = 100_000;
+const MAX_CATCH_UP_PASS_WORK = 1_000;
 /** So few that lag are looked at one by one: of a key with 100,000 watchers, the index would name all. */
-const FEW_WATCHERS = 64;
+const MAX_SCANNED_COHORT_SIZE = 64;
 /** Watchers of a changed key that are not in the pass cost as much as one event. */
-const OTHERS_PER_EVENT = 64;
+const SKIPPED_WATCHERS_PER_EVENT = 64;
 
 export class WatchHub {
   #source: HistorySource;
@@ -50,7 +50,7 @@ export class WatchHub {
   readonly #future = new Map<number, Cohort>();
   readonly #paused = new Set<WatcherState>();
   #size = 0;
-  #passing = false;
+  #isInPass = false;
   #catchingUp = false;
   readonly #owner: WatcherOwner;
   readonly counters: WatchCounters = { changes: 0, lookups: 0, events: 0 };
@@ -101,7 +101,7 @@ export class WatchHub {
     const watcher = new WatcherState(this.#owner, request, sink, next);
     this.#index.add(request, watcher);
     this.#size += 1;
-    this.#place(watcher);
+    this.#assignCohort(watcher);
     return watcher;
   }
 
@@ -113,10 +113,10 @@ export class WatchHub {
     while (this.#published < this.#source.revision) {
       if (this.#synced.nextRevision < this.#source.compactRevision) {
         this.#endCohort(this.#synced);
-        this.#moveTo(this.#source.revision);
+        this.#skipTo(this.#source.revision);
         return;
       }
-      this.#pass(this.#synced, this.#source.revision, PUBLISH_PASS);
+      this.#runPass(this.#synced, this.#source.revision, MAX_PUBLISH_PASS_WORK);
     }
   }
 
@@ -137,7 +137,7 @@ export class WatchHub {
         work += cohort.members.size;
         this.#endCohort(cohort);
       } else {
-        work += 1 + this.#pass(cohort, this.#published, Math.min(CATCH_UP_PASS, maxChanges - work));
+        work += 1 + this.#runPass(cohort, this.#published, Math.min(MAX_CATCH_UP_PASS_WORK, maxChanges - work));
       }
     }
     this.#catchingUp = false;
@@ -153,7 +153,7 @@ export class WatchHub {
       this.#endCohort(cohort);
     }
     for (const watcher of this.#paused) {
-      if (watcher.ownNext >= compactRevision) continue;
+      if (watcher.ownNextRevision >= compactRevision) continue;
       this.#end(watcher);
       watcher.sink.compacted(watcher, compactRevision);
     }
@@ -161,50 +161,50 @@ export class WatchHub {
 
   /** After a snapshot was installed: everyone goes on from its own next revision in the new source, or is over. */
   replaceSource(source: HistorySource): void {
-    assert(!this.#passing, "the source of a watch hub was replaced while it was being read");
+    assert(!this.#isInPass, "the source of a watch hub was replaced while it was being read");
     this.#source = source;
-    this.#moveTo(source.revision);
+    this.#skipTo(source.revision);
     this.compacted();
   }
 
   /** The present is at `revision` now, and nobody has been told of what lies between. */
-  #moveTo(revision: number): void {
+  #skipTo(revision: number): void {
     const cohorts = [this.#synced, ...this.#lagging.values(), ...this.#future.values()];
     this.#lagging.clear();
     this.#future.clear();
     this.#published = revision;
     this.#synced = new Cohort(revision + 1);
-    for (const cohort of cohorts) this.#settle(cohort);
+    for (const cohort of cohorts) this.#registerCohort(cohort);
   }
 
   /** Puts a watcher without cohort where its next revision belongs. */
-  #place(watcher: WatcherState): void {
-    const next = watcher.ownNext;
-    const there = next === this.#published + 1 ? this.#synced : this.#shelf(next).get(next);
-    if (there !== undefined) {
-      there.add(watcher);
+  #assignCohort(watcher: WatcherState): void {
+    const next = watcher.ownNextRevision;
+    const existing = next === this.#published + 1 ? this.#synced : this.#cohortsFor(next).get(next);
+    if (existing !== undefined) {
+      existing.add(watcher);
       return;
     }
     const cohort = new Cohort(next);
     cohort.add(watcher);
-    this.#settle(cohort);
+    this.#registerCohort(cohort);
   }
 
   /** Puts a cohort where its next revision belongs, joining it with one that is there. */
-  #settle(cohort: Cohort): void {
+  #registerCohort(cohort: Cohort): void {
     const next = cohort.nextRevision;
     if (next === this.#published + 1) {
       this.#synced = Cohort.merge(this.#synced, cohort);
       return;
     }
     if (cohort.members.size === 0) return;
-    const shelf = this.#shelf(next);
-    const there = shelf.get(next);
-    shelf.set(next, there === undefined ? cohort : Cohort.merge(there, cohort));
-    if (shelf === this.#lagging && shelf.size === 1 && !this.#catchingUp) this.#wake();
+    const cohorts = this.#cohortsFor(next);
+    const existing = cohorts.get(next);
+    cohorts.set(next, existing === undefined ? cohort : Cohort.merge(existing, cohort));
+    if (cohorts === this.#lagging && cohorts.size === 1 && !this.#catchingUp) this.#wake();
   }
 
-  #shelf(next: number): Map<number, Cohort> {
+  #cohortsFor(next: number): Map<number, Cohort> {
     return next <= this.#published ? this.#lagging : this.#future;
   }
 
@@ -212,41 +212,41 @@ export class WatchHub {
    * Moves a cohort over the changes up to revision `upTo`, or as far as `maxWork` goes (at least one revision), takes
    * along the cohorts it comes by, and tells its members. Returns the work done.
    */
-  #pass(start: Cohort, upTo: number, maxWork: number): number {
-    assert(!this.#passing, "a watch sink called publish or catchUp");
-    this.#passing = true;
+  #runPass(start: Cohort, upTo: number, maxWork: number): number {
+    assert(!this.#isInPass, "a watch sink called publish or catchUp");
+    this.#isInPass = true;
     const publishing = start === this.#synced;
     const waiting = publishing ? this.#future : this.#lagging;
     const touched: WatcherState[] = [];
     const first = start.nextRevision;
-    let riding = start;
+    let current = start;
     let revision = first - 1;
     let end = upTo;
     let work = 0;
 
-    const goTo = (next: number): void => {
+    const advanceTo = (next: number): void => {
       while (revision < next) {
         revision += 1;
-        const boarding = waiting.get(revision);
-        if (boarding === undefined) continue;
+        const reached = waiting.get(revision);
+        if (reached === undefined) continue;
         waiting.delete(revision);
-        riding = Cohort.merge(riding, boarding);
+        current = Cohort.merge(current, reached);
       }
     };
     let event: ChangeEvents;
-    const tell = (watcher: WatcherState): void => {
-      if (watcher.cohort !== riding) {
-        work += 1 / OTHERS_PER_EVENT;
+    const collectEvent = (watcher: WatcherState): void => {
+      if (watcher.cohort !== current) {
+        work += 1 / SKIPPED_WATCHERS_PER_EVENT;
         return;
       }
       const { request } = watcher;
       if (event.record.deleted ? request.noDelete : request.noPut) return;
-      const shaped = request.prevKv ? event.withPrevious : event.plain;
+      const watchEvent = request.prevKv ? event.withPrevious : event.plain;
       if (watcher.pending === null) {
-        watcher.pending = [shaped];
+        watcher.pending = [watchEvent];
         touched.push(watcher);
       } else {
-        watcher.pending.push(shaped);
+        watcher.pending.push(watchEvent);
       }
       work += 1;
     };
@@ -257,34 +257,35 @@ export class WatchHub {
           end = record.modRevision - 1;
           return false;
         }
-        goTo(record.modRevision);
+        advanceTo(record.modRevision);
       }
       work += 1;
       this.counters.changes += 1;
       event = new ChangeEvents(this.#source, record);
       const before = touched.length;
-      if (publishing || riding.members.size > FEW_WATCHERS) {
-        this.counters.lookups += this.#index.match(record.key, tell);
+      if (publishing || current.members.size > MAX_SCANNED_COHORT_SIZE) {
+        this.counters.lookups += this.#index.match(record.key, collectEvent);
       } else {
-        this.counters.lookups += riding.members.size;
-        for (const watcher of riding.members) if (isWatched(watcher.request, record.key)) tell(watcher);
+        this.counters.lookups += current.members.size;
+        for (const watcher of current.members) if (isWatched(watcher.request, record.key)) collectEvent(watcher);
       }
-      for (let at = before; at < touched.length; at++) (touched[at] as WatcherState).fanOut = touched.length - before;
+      for (let index = before; index < touched.length; index++)
+        (touched[index] as WatcherState).fanOut = touched.length - before;
       return true;
     });
-    goTo(end);
+    advanceTo(end);
 
-    riding.nextRevision = end + 1;
+    current.nextRevision = end + 1;
     if (publishing) {
       this.#published = end;
-      this.#synced = riding;
-      goTo(end + 1);
-      this.#synced = riding;
+      this.#synced = current;
+      advanceTo(end + 1);
+      this.#synced = current;
     } else {
-      this.#settle(riding);
+      this.#registerCohort(current);
     }
     this.#deliver(touched, end);
-    this.#passing = false;
+    this.#isInPass = false;
     return work;
   }
 
@@ -296,19 +297,19 @@ export class WatchHub {
       if (watcher.cohort === null) continue;
       this.counters.events += events.length;
       if (watcher.sink.events(watcher, events, revision, watcher.fanOut) || watcher.cohort === null) continue;
-      watcher.leave();
+      watcher.leaveCohort();
       this.#paused.add(watcher);
     }
   }
 
   #resume(watcher: WatcherState): void {
     if (!this.#paused.delete(watcher)) return;
-    this.#place(watcher);
+    this.#assignCohort(watcher);
   }
 
   #end(watcher: WatcherState): void {
     if (!this.#index.remove(watcher.request, watcher)) return;
-    watcher.leave();
+    watcher.leaveCohort();
     this.#paused.delete(watcher);
     this.#size -= 1;
   }

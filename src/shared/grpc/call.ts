@@ -25,7 +25,7 @@ export interface Call {
   /** Absent for calls from the same process. */
   readonly peer?: CallPeer | undefined;
   /** It comes from the program that runs the member, or from one that shares its data directory. */
-  readonly isOwn?: boolean;
+  readonly isLocal?: boolean;
   /** The first value of a request header (lower-case name) as text; null if it was not sent. */
   metadata(name: string): string | null;
   /** The call is over: answered, given up by the client, past its deadline, or its connection is gone. */
@@ -36,11 +36,11 @@ export interface Call {
    * Runs what may take long, as to make a large answer, when it is this client's turn and it has read enough of what it was
    * answered before: often at once. If the call is over meanwhile, `run` is called then, and finds it cancelled.
    */
-  inTurn(run: () => void): void;
+  scheduleWork(run: () => void): void;
 }
 
 /** Answers a unary call, once: with an error, or with a message. */
-export type Answer = (error: QuorateError | null, response: Uint8Array) => void;
+export type Respond = (error: QuorateError | null, response: Uint8Array) => void;
 
 /** A call whose answer is a stream of messages. */
 export interface StreamCall extends Call {
@@ -76,7 +76,7 @@ export type Method =
   | {
       readonly kind: "unary";
       readonly path: string;
-      readonly handle: (request: Uint8Array, call: Call, answer: Answer) => void;
+      readonly handle: (request: Uint8Array, call: Call, respond: Respond) => void;
     }
   | {
       readonly kind: "serverStream";

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { ErrorCode, FrameType, frame, Setting, settingsFrame, windowUpdateFrame } from "./http2/frames.ts";
-import { type HandClient, prefixed, requestFields, Script } from "./testing/raw-client.ts";
-import { bytesOf, TestDoor } from "./testing/test-server.ts";
+import { prefixed, type RawClient, requestFields, Script } from "./testing/raw-client.ts";
+import { bytesOf, TestServer } from "./testing/test-server.ts";
 
 function concat(pieces: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(pieces.flatMap((piece) => [...piece]));
@@ -33,10 +33,10 @@ function conversation(): Uint8Array {
 }
 
 /** What the client has at the end, and what the services saw. */
-function outcome(server: TestDoor, client: HandClient): unknown {
-  server.clock.turn();
+function outcome(server: TestServer, client: RawClient): unknown {
+  server.clock.runImmediates();
   return {
-    answers: [...client.answers.entries()]
+    responses: [...client.responses.entries()]
       // Whoever is answered before all of the request has come is told that the rest is not needed: NO_ERROR.
       .map(([id, { texts, status, message, reset, isEnded }]) => ({
         id,
@@ -47,25 +47,25 @@ function outcome(server: TestDoor, client: HandClient): unknown {
         reset: isEnded && reset === ErrorCode.noError ? null : reset,
       }))
       .sort((a, b) => a.id - b.id),
-    goodbyes: client.goodbyes,
+    goAways: client.goAways,
     messages: server.bidis.map(({ messages }) => messages),
-    over: server.over,
-    calls: server.door.calls,
+    endedCalls: server.cancellations,
+    calls: server.grpcServer.calls,
   };
 }
 
 function play(chunks: readonly Uint8Array[]): unknown {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect(null);
-  for (const chunk of chunks) client.wire.arrive(chunk);
+  for (const chunk of chunks) client.wire.receive(chunk);
   return outcome(server, client);
 }
 
 const BYTES = conversation();
-const EXPECTED = play([BYTES]) as { readonly answers: readonly { readonly id: number; readonly texts: string[] }[] };
+const EXPECTED = play([BYTES]) as { readonly responses: readonly { readonly id: number; readonly texts: string[] }[] };
 
 test("the conversation is answered", () => {
-  const texts = Object.fromEntries(EXPECTED.answers.map(({ id, texts: all }) => [id, all]));
+  const texts = Object.fromEntries(EXPECTED.responses.map(({ id, texts: all }) => [id, all]));
   assert.deepEqual(texts[1], ["hello"]);
   assert.deepEqual(texts[3], ["a", "bc", "def"]);
   assert.equal(texts[5]?.[0]?.length, 120);
@@ -92,20 +92,20 @@ test("calls are the same in random pieces", () => {
 
 /** Whatever came: the door lives, and nothing is left when the client is gone. */
 function assertSurvives(chunks: readonly Uint8Array[]): void {
-  const server = new TestDoor();
+  const server = new TestServer();
   const bystander = server.connect();
   const client = server.connect(null);
-  for (const chunk of chunks) client.wire.arrive(chunk);
-  server.clock.turn();
-  for (const { answer } of server.held) answer(null, bytesOf("x"));
+  for (const chunk of chunks) client.wire.receive(chunk);
+  server.clock.runImmediates();
+  for (const { respond } of server.held) respond(null, bytesOf("x"));
   for (const { call } of [...server.streams, ...server.bidis]) call.write(bytesOf("x"));
   server.clock.advance(3_000);
   client.wire.destroy();
-  assert.equal(server.door.calls, 0);
-  assert.equal(server.door.connections, 1);
-  assert.equal(server.over, server.held.length + server.streams.length + server.bidis.length);
+  assert.equal(server.grpcServer.calls, 0);
+  assert.equal(server.grpcServer.connections, 1);
+  assert.equal(server.cancellations, server.held.length + server.streams.length + server.bidis.length);
   bystander.send(bystander.script.call(1, "/t.T/Echo", "still here"));
-  assert.deepEqual(bystander.answer(1).texts, ["still here"]);
+  assert.deepEqual(bystander.response(1).texts, ["still here"]);
   bystander.wire.destroy();
   assert.equal(server.clock.pending, 0);
 }

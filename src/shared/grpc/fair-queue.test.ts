@@ -4,8 +4,8 @@ import { FairQueue, Flow } from "./fair-queue.ts";
 import { ManualClock } from "./testing/manual-clock.ts";
 
 /** Ends one turn of the event loop at a time, and work takes time on it. */
-class TurnClock extends ManualClock {
-  #ends: (() => void)[] = [];
+class IterationClock extends ManualClock {
+  #callbacks: (() => void)[] = [];
   #spentMs = 0;
 
   override now(): number {
@@ -13,11 +13,11 @@ class TurnClock extends ManualClock {
   }
 
   override soon(run: () => void): void {
-    this.#ends.push(run);
+    this.#callbacks.push(run);
   }
 
-  override turn(): void {
-    for (const run of this.#ends.splice(0)) run();
+  override runImmediates(): void {
+    for (const run of this.#callbacks.splice(0)) run();
   }
 
   spend(ms: number): void {
@@ -26,8 +26,8 @@ class TurnClock extends ManualClock {
 }
 
 test("connections take turns, and all together have a slice of each turn of the event loop", () => {
-  const clock = new TurnClock();
-  const fairly = new FairQueue(clock);
+  const clock = new IterationClock();
+  const fairQueue = new FairQueue(clock);
   const log: string[] = [];
   const add = (flow: Flow, name: string): void => {
     flow.add(() => {
@@ -35,31 +35,31 @@ test("connections take turns, and all together have a slice of each turn of the 
       clock.spend(3);
     });
   };
-  const [greedy, modest] = [new Flow(fairly, 1), new Flow(fairly, 1)];
+  const [greedy, modest] = [new Flow(fairQueue, 1), new Flow(fairQueue, 1)];
   for (let n = 0; n < 7; n++) add(greedy, `greedy ${n}`);
   add(modest, "modest 0");
   add(modest, "modest 1");
   assert.deepEqual(log.splice(0), ["greedy 0", "greedy 1", "greedy 2"], "for these there is time at once");
-  clock.turn();
+  clock.runImmediates();
   assert.deepEqual(log.splice(0), ["greedy 3", "modest 0", "greedy 4"]);
-  clock.turn();
+  clock.runImmediates();
   assert.deepEqual(log.splice(0), ["modest 1", "greedy 5", "greedy 6"]);
-  clock.turn();
+  clock.runImmediates();
   add(modest, "modest 2");
   assert.deepEqual(log, ["modest 2"]);
 });
 
 test("work that brings about more of it does not go before that of others", () => {
-  const clock = new TurnClock();
-  const fairly = new FairQueue(clock);
+  const clock = new IterationClock();
+  const fairQueue = new FairQueue(clock);
   const log: string[] = [];
-  const [one, other] = [new Flow(fairly, 1), new Flow(fairly, 1)];
+  const [one, other] = [new Flow(fairQueue, 1), new Flow(fairQueue, 1)];
   one.add(() => {
     log.push("first");
     one.add(() => log.push("third"));
     other.add(() => log.push("fourth"));
     log.push("second");
   });
-  clock.turn();
+  clock.runImmediates();
   assert.deepEqual(log, ["first", "second", "third", "fourth"]);
 });

@@ -15,7 +15,7 @@ import { type Linked, LinkedQueue } from "./http2/linked-queue.ts";
 /** What all pieces together may take of a turn of the event loop, if none takes longer by itself. */
 const SLICE_MS = 8;
 /** Less is not worth that a turn's end is waited for. */
-const LEAST_MS = 1;
+const MIN_RESET_MS = 1;
 
 export class FairQueue {
   readonly #clock: Clock;
@@ -24,46 +24,46 @@ export class FairQueue {
   /** In this turn, or in some before it that did hardly anything. */
   #spentMs = 0;
   #isRunning = false;
-  #isPlanned = false;
+  #isSliceScheduled = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Runs a piece at once, if nobody waits and there is time. */
-  tryNow(run: () => void): boolean {
+  tryRunNow(run: () => void): boolean {
     if (this.#isRunning || this.#spentMs >= SLICE_MS || !this.#flows.isEmpty) return false;
     this.#run(run);
     return true;
   }
 
   /** The flow's turn will come. */
-  enlist(flow: Flow): void {
+  enqueue(flow: Flow): void {
     if (flow.queue !== null) return;
     this.#flows.push(flow);
-    this.#plan();
+    this.#scheduleSlice();
   }
 
   #run(run: () => void): void {
-    const begunAt = this.#clock.now();
+    const startedAt = this.#clock.now();
     this.#isRunning = true;
     try {
       run();
     } finally {
       this.#isRunning = false;
-      this.#spentMs += this.#clock.now() - begunAt;
-      if (this.#spentMs >= LEAST_MS) this.#plan();
+      this.#spentMs += this.#clock.now() - startedAt;
+      if (this.#spentMs >= MIN_RESET_MS) this.#scheduleSlice();
     }
   }
 
-  #plan(): void {
-    if (this.#isPlanned) return;
-    this.#isPlanned = true;
-    this.#clock.soon(this.#nextSlice);
+  #scheduleSlice(): void {
+    if (this.#isSliceScheduled) return;
+    this.#isSliceScheduled = true;
+    this.#clock.soon(this.#runSlice);
   }
 
-  readonly #nextSlice = (): void => {
-    this.#isPlanned = false;
+  readonly #runSlice = (): void => {
+    this.#isSliceScheduled = false;
     this.#spentMs = 0;
     while (this.#spentMs < SLICE_MS) {
       const flow = this.#flows.shift();
@@ -71,18 +71,18 @@ export class FairQueue {
       const run = flow.take();
       if (run === null) continue;
       // Behind the others, before it runs: what it adds to its own flow waits there.
-      if (flow.isReady) this.enlist(flow);
+      if (flow.isReady) this.enqueue(flow);
       this.#run(run);
     }
-    if (!this.#flows.isEmpty) this.#plan();
+    if (!this.#flows.isEmpty) this.#scheduleSlice();
   };
 }
 
 /** Work that waits for its turn. */
-export class Piece implements Linked<Piece> {
-  queue: LinkedQueue<Piece> | null = null;
-  previous: Piece | null = null;
-  next: Piece | null = null;
+export class WorkItem implements Linked<WorkItem> {
+  queue: LinkedQueue<WorkItem> | null = null;
+  previous: WorkItem | null = null;
+  next: WorkItem | null = null;
   readonly run: () => void;
 
   constructor(run: () => void) {
@@ -90,7 +90,7 @@ export class Piece implements Linked<Piece> {
   }
 
   /** Nobody needs it any more. False: it has left already. */
-  leave(): boolean {
+  dequeue(): boolean {
     if (this.queue === null) return false;
     this.queue.remove(this);
     return true;
@@ -102,15 +102,15 @@ export class Flow implements Linked<Flow> {
   queue: LinkedQueue<Flow> | null = null;
   previous: Flow | null = null;
   next: Flow | null = null;
-  readonly #fairly: FairQueue;
-  readonly #aheadBytes: number;
-  readonly #pieces = new LinkedQueue<Piece>();
+  readonly #fairQueue: FairQueue;
+  readonly #maxUnreadBytes: number;
+  readonly #items = new LinkedQueue<WorkItem>();
   #unreadBytes = 0;
 
   /** @param aheadBytes of answers that may wait for the client before no further ones are made */
-  constructor(fairly: FairQueue, aheadBytes: number) {
-    this.#fairly = fairly;
-    this.#aheadBytes = aheadBytes;
+  constructor(fairQueue: FairQueue, maxUnreadBytes: number) {
+    this.#fairQueue = fairQueue;
+    this.#maxUnreadBytes = maxUnreadBytes;
   }
 
   /** Of answers that were made in their turn, and which the client has not read. */
@@ -120,32 +120,32 @@ export class Flow implements Linked<Flow> {
 
   /** There is work, and room for what comes of it. */
   get isReady(): boolean {
-    return !this.#pieces.isEmpty && this.#unreadBytes < this.#aheadBytes;
+    return !this.#items.isEmpty && this.#unreadBytes < this.#maxUnreadBytes;
   }
 
   /** Runs a piece now, or in its turn: then it is returned. */
-  add(run: () => void): Piece | null {
-    const hasRoom = this.#unreadBytes < this.#aheadBytes;
-    if (hasRoom && this.#pieces.isEmpty && this.#fairly.tryNow(run)) return null;
-    const piece = new Piece(run);
-    this.#pieces.push(piece);
-    if (hasRoom) this.#fairly.enlist(this);
-    return piece;
+  add(run: () => void): WorkItem | null {
+    const hasCapacity = this.#unreadBytes < this.#maxUnreadBytes;
+    if (hasCapacity && this.#items.isEmpty && this.#fairQueue.tryRunNow(run)) return null;
+    const item = new WorkItem(run);
+    this.#items.push(item);
+    if (hasCapacity) this.#fairQueue.enqueue(this);
+    return item;
   }
 
   /** The next piece; null: there is none now. */
   take(): (() => void) | null {
-    return this.isReady ? (this.#pieces.shift()?.run ?? null) : null;
+    return this.isReady ? (this.#items.shift()?.run ?? null) : null;
   }
 
   /** An answer of so many bytes was made. */
-  answered(bytes: number): void {
+  addUnreadBytes(bytes: number): void {
     this.#unreadBytes += bytes;
   }
 
   /** It is read, or nobody wants it any more. */
-  read(bytes: number): void {
+  releaseUnreadBytes(bytes: number): void {
     this.#unreadBytes -= bytes;
-    if (this.isReady) this.#fairly.enlist(this);
+    if (this.isReady) this.#fairQueue.enqueue(this);
   }
 }

@@ -6,7 +6,7 @@
  */
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import type { CallPeer } from "./call.ts";
-import type { Piece } from "./fair-queue.ts";
+import type { WorkItem } from "./fair-queue.ts";
 import type { Stream } from "./http2/stream.ts";
 import type { CallHead } from "./request-headers.ts";
 import { type CallContext, ServerCall } from "./server-call.ts";
@@ -23,7 +23,7 @@ export class GzipCall extends ServerCall {
   readonly #gunzip: Gunzip;
   readonly #maxBytes: number;
   readonly #waiting: { readonly bytes: Uint8Array; readonly isCompressed: boolean }[] = [];
-  #scheduled: Piece | null = null;
+  #scheduled: WorkItem | null = null;
   #isNextCompressed = false;
   #isPaused = false;
   #isEndPending = false;
@@ -35,15 +35,15 @@ export class GzipCall extends ServerCall {
     this.#maxBytes = context.maxReceiveBytes;
   }
 
-  override accepts(flag: number, length: number): boolean {
+  override acceptsPrefix(flag: number, length: number): boolean {
     this.#isNextCompressed = flag === COMPRESSED;
-    return super.accepts(this.#isNextCompressed ? 0 : flag, length);
+    return super.acceptsPrefix(this.#isNextCompressed ? 0 : flag, length);
   }
 
-  override take(bytes: Uint8Array): void {
-    if (!this.keeps(bytes.length + ENTRY_BYTES)) return;
+  override consumeMessage(bytes: Uint8Array): void {
+    if (!this.addBufferedBytes(bytes.length + ENTRY_BYTES)) return;
     this.#waiting.push({ bytes, isCompressed: this.#isNextCompressed });
-    this.#stream.hold();
+    this.#stream.pause();
     this.#schedule();
   }
 
@@ -63,14 +63,14 @@ export class GzipCall extends ServerCall {
   }
 
   override closed(): void {
-    this.#scheduled?.leave();
+    this.#scheduled?.dequeue();
     this.#waiting.length = 0;
     super.closed();
   }
 
   #schedule(): void {
     if (this.#isPaused || this.#scheduled !== null) return;
-    if (this.#waiting.length === 0) return this.#stream.release();
+    if (this.#waiting.length === 0) return this.#stream.resume();
     // A piece that runs immediately may schedule the next one.
     this.#scheduled = this.#stream.flow.add(() => this.#deliverNext()) ?? this.#scheduled;
   }
@@ -78,11 +78,11 @@ export class GzipCall extends ServerCall {
   #deliverNext(): void {
     this.#scheduled = null;
     const next = this.#waiting.shift();
-    if (next === undefined || !this.takesMessages) return;
-    this.#stream.keep(-next.bytes.length - ENTRY_BYTES);
+    if (next === undefined || !this.wantsMessages) return;
+    this.#stream.addBufferedBytes(-next.bytes.length - ENTRY_BYTES);
     const message = next.isCompressed ? this.#inflate(next.bytes) : next.bytes;
     if (message instanceof QuorateError) return this.end(message);
-    super.take(message);
+    super.consumeMessage(message);
     if (this.#isEndPending && this.#waiting.length === 0) super.ended();
     else this.#schedule();
   }

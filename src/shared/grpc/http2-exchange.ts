@@ -5,11 +5,11 @@ import { encodeBlock } from "./hpack/encoder.ts";
 import type { HttpExchange, HttpHandler } from "./http-exchange.ts";
 import { ErrorCode } from "./http2/frames.ts";
 import type { RequestHead } from "./http2/request-headers.ts";
-import { LONGEST_BLOCK } from "./http2/sender.ts";
-import type { Ending, Stream, StreamConsumer } from "./http2/stream.ts";
-import { valueOf } from "./request-headers.ts";
+import { MAX_BLOCK_BYTES } from "./http2/sender.ts";
+import type { Stream, StreamConsumer, Trailers } from "./http2/stream.ts";
+import { fieldValue } from "./request-headers.ts";
 
-const NO_TRAILERS: Ending = { trailers: null, alone: null };
+const NO_TRAILERS: Trailers = { block: null, trailersOnly: null };
 /** Lower than a gRPC stream's, so that thousands of large responses fit in one connection's limit. */
 const HIGH_WATER_BYTES = 64 * 1024;
 
@@ -44,7 +44,7 @@ export class Http2Exchange implements HttpExchange, StreamConsumer {
 
   header(name: string): string | null {
     const { fields } = this.#head;
-    return (name === "host" ? valueOf(fields, ":authority") : null) ?? valueOf(fields, name);
+    return (name === "host" ? fieldValue(fields, ":authority") : null) ?? fieldValue(fields, name);
   }
 
   readBody(onData: (chunk: Uint8Array) => void, onEnd: () => void): void {
@@ -53,15 +53,15 @@ export class Http2Exchange implements HttpExchange, StreamConsumer {
   }
 
   pause(): void {
-    this.#stream.hold();
+    this.#stream.pause();
   }
 
   resume(): void {
-    this.#stream.release();
+    this.#stream.resume();
   }
 
   retain(bytes: number): boolean {
-    return this.isClosed || this.#stream.keep(bytes);
+    return this.isClosed || this.#stream.addBufferedBytes(bytes);
   }
 
   setHeader(name: string, value: string): void {
@@ -70,14 +70,14 @@ export class Http2Exchange implements HttpExchange, StreamConsumer {
 
   respond(status: number): void {
     const block = encodeBlock([[":status", String(status)], ...this.#responseHeaders]);
-    if (block.length > LONGEST_BLOCK) this.abort();
+    if (block.length > MAX_BLOCK_BYTES) this.abort();
     else this.#stream.responseHead = block;
   }
 
   write(chunk: Uint8Array): boolean {
     const stream = this.#stream;
     if (chunk.length === 0 || this.method === "HEAD") return !stream.isFull;
-    if (!stream.hasRoom(chunk.length)) stream.reset(ErrorCode.enhanceYourCalm);
+    if (!stream.hasCapacity(chunk.length)) stream.reset(ErrorCode.enhanceYourCalm);
     stream.send(chunk);
     if (stream.queuedBytes >= HIGH_WATER_BYTES) stream.isFull = true;
     return !stream.isFull;
@@ -87,10 +87,15 @@ export class Http2Exchange implements HttpExchange, StreamConsumer {
     const stream = this.#stream;
     // Ending the response during an upload resets the stream, and curl 7 then discards the response. So a body of
     // known length is read first. One of unknown length may be waiting for the response.
-    if (stream.bodyLeft >= 0 && !stream.remoteEnded && !stream.headersSent && this.retain(chunk?.length ?? 0)) {
+    if (
+      stream.remainingBodyBytes >= 0 &&
+      !stream.remoteEnded &&
+      !stream.headersSent &&
+      this.retain(chunk?.length ?? 0)
+    ) {
       this.#onData = null;
       this.#onEnd = () => this.end(chunk);
-      return stream.release();
+      return stream.resume();
     }
     if (chunk !== undefined) this.write(chunk);
     stream.end(NO_TRAILERS);

@@ -3,17 +3,17 @@ import { uint32At } from "./http2/frames.ts";
 import { PartialMessage, PREFIX_BYTES } from "./partial-message.ts";
 
 /** Who takes the messages of one direction of a call. */
-export interface MessageTaker {
+export interface MessageConsumer {
   /** False: what else comes is nobody's. */
-  readonly takesMessages: boolean;
+  readonly wantsMessages: boolean;
   /** Whether a message that begins like this may come; if not, it takes none any more. */
-  accepts(flag: number, length: number): boolean;
+  acceptsPrefix(flag: number, length: number): boolean;
   /** A message that has begun takes so many more bytes of memory, or fewer. Whether it may; if not, it takes none any more. */
-  keeps(bytes: number): boolean;
+  addBufferedBytes(bytes: number): boolean;
   /** So many bytes of a message have not come. */
-  expects(bytes: number): void;
+  expectBytes(bytes: number): void;
   /** A whole message. */
-  take(message: Uint8Array): void;
+  consumeMessage(message: Uint8Array): void;
 }
 
 /**
@@ -22,48 +22,54 @@ export interface MessageTaker {
  * @returns a message that is not whole; null: none has begun, or nobody wants it
  */
 export function readMessages(
-  taker: MessageTaker,
-  begun: PartialMessage | null,
+  consumer: MessageConsumer,
+  pending: PartialMessage | null,
   bytes: Uint8Array,
   from: number,
   to: number,
 ): PartialMessage | null {
   let at = from;
-  if (begun !== null) {
-    at = goOn(taker, begun, bytes, at, to);
-    if (!taker.takesMessages) return null;
-    if (at < 0) return begun;
+  if (pending !== null) {
+    at = continueMessage(consumer, pending, bytes, at, to);
+    if (!consumer.wantsMessages) return null;
+    if (at < 0) return pending;
   }
   // Whole ones are not copied.
   while (to - at >= PREFIX_BYTES) {
     const length = uint32At(bytes, at + 1);
     const end = at + PREFIX_BYTES + length;
     if (end > to) break;
-    if (!taker.accepts(bytes[at] ?? 0, length)) return null;
-    taker.take(bytes.subarray(at + PREFIX_BYTES, end));
-    if (!taker.takesMessages) return null;
+    if (!consumer.acceptsPrefix(bytes[at] ?? 0, length)) return null;
+    consumer.consumeMessage(bytes.subarray(at + PREFIX_BYTES, end));
+    if (!consumer.wantsMessages) return null;
     at = end;
   }
   if (at >= to) return null;
   const partial = new PartialMessage();
-  goOn(taker, partial, bytes, at, to);
-  return taker.takesMessages ? partial : null;
+  continueMessage(consumer, partial, bytes, at, to);
+  return consumer.wantsMessages ? partial : null;
 }
 
 /** Adds to a message that has begun. Returns where the next one begins; -1: nowhere here. */
-function goOn(taker: MessageTaker, partial: PartialMessage, bytes: Uint8Array, from: number, to: number): number {
-  let at = partial.takePrefix(bytes, from, to);
-  if (!partial.hasPrefix || !taker.accepts(partial.flag, partial.length)) return NOWHERE;
+function continueMessage(
+  consumer: MessageConsumer,
+  partial: PartialMessage,
+  bytes: Uint8Array,
+  from: number,
+  to: number,
+): number {
+  let at = partial.readPrefix(bytes, from, to);
+  if (!partial.hasPrefix || !consumer.acceptsPrefix(partial.flag, partial.length)) return INCOMPLETE;
   const before = partial.capacity;
-  at = partial.takeBody(bytes, at, to);
-  if (!taker.keeps(partial.capacity - before)) return NOWHERE;
+  at = partial.readBody(bytes, at, to);
+  if (!consumer.addBufferedBytes(partial.capacity - before)) return INCOMPLETE;
   if (partial.missing > 0) {
-    taker.expects(partial.missing);
-    return NOWHERE;
+    consumer.expectBytes(partial.missing);
+    return INCOMPLETE;
   }
-  taker.keeps(-partial.capacity);
-  taker.take(partial.message);
+  consumer.addBufferedBytes(-partial.capacity);
+  consumer.consumeMessage(partial.message);
   return at;
 }
 
-const NOWHERE = -1;
+const INCOMPLETE = -1;

@@ -3,17 +3,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus } from "../../errors.ts";
 import { Flag, FrameType, frame } from "./http2/frames.ts";
-import { HandClient, prefixed, requestFields } from "./testing/raw-client.ts";
-import { bytesOf, TestDoor } from "./testing/test-server.ts";
+import { prefixed, RawClient, requestFields } from "./testing/raw-client.ts";
+import { bytesOf, TestServer } from "./testing/test-server.ts";
 
 const BDP_PING = frame(FrameType.ping, Flag.none, 0, Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7));
 
 test("between small responses, grpc-go's bandwidth probe is acknowledged late and other pings at once", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Echo", "x"));
   client.send(BDP_PING, client.script.call(3, "/t.T/Echo", "y"));
-  assert.deepEqual([client.count(FrameType.ping), client.answer(3).texts], [0, ["y"]]);
+  assert.deepEqual([client.count(FrameType.ping), client.response(3).texts], [0, ["y"]]);
   client.send(frame(FrameType.ping, Flag.none, 0, new Uint8Array(8)));
   assert.equal(client.count(FrameType.ping), 1);
   server.clock.advance(100);
@@ -22,7 +22,7 @@ test("between small responses, grpc-go's bandwidth probe is acknowledged late an
 });
 
 test("a large response releases the probe first, and later probes are not delayed while it is sent", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   client.send(BDP_PING);
   const before = client.frames.length;
@@ -38,37 +38,37 @@ test("a large response releases the probe first, and later probes are not delaye
 for (const halfCloses of [false, true]) {
   test(`cancelling ${halfCloses ? "completed" : "open"} streams after their response never closes the connection`, () => {
     const budget = { burst: 5, perSecond: 1 };
-    const client = new TestDoor({ resets: budget, idleFrames: budget }).connect();
+    const client = new TestServer({ resets: budget, idleFrames: budget }).connect();
     const { script } = client;
     for (let id = 1; id < 100; id += 2) {
       client.send(script.headers(id, requestFields("/t.T/EchoBidi")), script.data(id, prefixed("x"), halfCloses));
       client.send(script.reset(id));
     }
-    assert.deepEqual([client.goodbyes.length, client.answer(99).texts], [0, ["x"]]);
+    assert.deepEqual([client.goAways.length, client.response(99).texts], [0, ["x"]]);
     for (let n = 0; n < 6; n++) client.send(script.reset(99));
-    assert.equal(client.goodbyes.length, 1);
+    assert.equal(client.goAways.length, 1);
   });
 }
 
 test("queued messages share a DATA frame", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Stream", ""));
   const texts = Array.from({ length: 100 }, (_, n) => "x".repeat(n));
   for (const text of texts) server.streams[0]?.call.write(bytesOf(text));
-  server.clock.turn();
-  assert.deepEqual([client.count(FrameType.data), client.answer(1).texts], [1, texts]);
+  server.clock.runImmediates();
+  assert.deepEqual([client.count(FrameType.data), client.response(1).texts], [1, texts]);
 });
 
 test("new calls share one timer, and a call that outlives it still expires on time", () => {
-  const { clock, held, door } = new TestDoor();
-  const client = new HandClient(door);
+  const { clock, held, grpcServer } = new TestServer();
+  const client = new RawClient(grpcServer);
   const timers = clock.pending;
   for (let id = 1; id < 100; id += 2) client.send(client.script.call(id, "/t.T/Hold", "", [["grpc-timeout", "750m"]]));
   assert.equal(clock.pending, timers + 1);
-  for (const { answer } of held.slice(1)) answer(null, bytesOf(""));
+  for (const { respond } of held.slice(1)) respond(null, bytesOf(""));
   clock.advance(749);
-  assert.deepEqual([clock.pending, client.answer(1).status], [timers + 1, null]);
+  assert.deepEqual([clock.pending, client.response(1).status], [timers + 1, null]);
   clock.advance(1);
-  assert.equal(client.answer(1).status, GrpcStatus.deadlineExceeded);
+  assert.equal(client.response(1).status, GrpcStatus.deadlineExceeded);
 });

@@ -8,15 +8,15 @@ import { uint32At } from "./http2/frames.ts";
 
 /** A flag, 1 if the message is compressed, and the message's length. */
 export const PREFIX_BYTES = 5;
-const LEAST_CAPACITY = 1_024;
+const MIN_CAPACITY = 1_024;
 /** Memory taken for each byte that has come: the more, the less often what has come is copied. */
-const GROWTH = 8;
+const GROWTH_FACTOR = 8;
 
 export class PartialMessage {
   readonly #prefix: Uint8Array<ArrayBuffer> = new Uint8Array(PREFIX_BYTES);
   #prefixBytes = 0;
   #body: Uint8Array = new Uint8Array(0);
-  #have = 0;
+  #bodyBytes = 0;
 
   get hasPrefix(): boolean {
     return this.#prefixBytes === PREFIX_BYTES;
@@ -33,7 +33,7 @@ export class PartialMessage {
 
   /** Bytes of the message that have not come. */
   get missing(): number {
-    return this.length - this.#have;
+    return this.length - this.#bodyBytes;
   }
 
   /** Bytes of memory taken. */
@@ -47,24 +47,24 @@ export class PartialMessage {
   }
 
   /** Takes what is the prefix's; returns where the rest begins. */
-  takePrefix(bytes: Uint8Array, from: number, to: number): number {
+  readPrefix(bytes: Uint8Array, from: number, to: number): number {
     let at = from;
     while (at < to && this.#prefixBytes < PREFIX_BYTES) this.#prefix[this.#prefixBytes++] = bytes[at++] ?? 0;
     return at;
   }
 
   /** Takes what is the message's; returns where the next one begins. */
-  takeBody(bytes: Uint8Array, from: number, to: number): number {
+  readBody(bytes: Uint8Array, from: number, to: number): number {
     const taken = Math.min(to - from, this.missing);
-    const need = this.#have + taken;
-    if (need > this.#body.length) {
-      const capacity = Math.min(this.length, Math.max(LEAST_CAPACITY, GROWTH * need));
+    const neededBytes = this.#bodyBytes + taken;
+    if (neededBytes > this.#body.length) {
+      const capacity = Math.min(this.length, Math.max(MIN_CAPACITY, GROWTH_FACTOR * neededBytes));
       const body = allocate(capacity);
-      body.set(this.#body.subarray(0, this.#have));
+      body.set(this.#body.subarray(0, this.#bodyBytes));
       this.#body = body;
     }
-    this.#body.set(bytes.subarray(from, from + taken), this.#have);
-    this.#have = need;
+    this.#body.set(bytes.subarray(from, from + taken), this.#bodyBytes);
+    this.#bodyBytes = neededBytes;
     return from + taken;
   }
 }

@@ -5,14 +5,14 @@ import type { Method } from "./call.ts";
 import { isGrpc } from "./content-type.ts";
 import type { Field } from "./hpack/field.ts";
 import { type RequestHead, readRequestHead } from "./http2/request-headers.ts";
-import type { Ending } from "./http2/stream.ts";
-import { failure, refusal } from "./trailers.ts";
+import type { Trailers } from "./http2/stream.ts";
+import { errorTrailers, httpErrorTrailers } from "./trailers.ts";
 
 export interface CallHead extends RequestHead {
   /** Who answers; null if the request is refused. */
   readonly target: Method | null;
   /** With what it is answered instead; null if somebody answers. */
-  readonly refusal: Ending | null;
+  readonly refusal: Trailers | null;
   /** How long the client waits; Infinity if it does not say, or for so long that no timer could tell. */
   readonly timeoutMs: number;
   /** "grpc-encoding": in what compressed messages are compressed. */
@@ -29,40 +29,40 @@ export function readCallHead(
   maxListBytes: number,
   methods: ReadonlyMap<string, Method>,
 ): CallHead {
-  const refused = (head: RequestHead, ending: Ending | null, isPlainHttp = false): CallHead => ({
+  const refused = (head: RequestHead, trailers: Trailers | null, isPlainHttp = false): CallHead => ({
     ...head,
     target: null,
-    refusal: ending,
+    refusal: trailers,
     timeoutMs: Number.POSITIVE_INFINITY,
     encoding: "identity",
     isPlainHttp,
   });
   if (fields === null) {
     const text = `the request has more than ${maxListBytes} bytes of metadata`;
-    return refused(TOO_MANY_FIELDS, refusal(431, GrpcStatus.resourceExhausted, text));
+    return refused(TOO_MANY_FIELDS, httpErrorTrailers(431, GrpcStatus.resourceExhausted, text));
   }
   const head = readRequestHead(fields);
   const { method, path } = head;
   if (head.malformed !== null) return refused(head, null);
-  const contentType = valueOf(fields, "content-type");
+  const contentType = fieldValue(fields, "content-type");
   const isPlainHttp = !isGrpc(contentType);
   if (method !== "POST") {
     const text = `gRPC requires POST, got ${method}`;
-    return refused(head, refusal(405, GrpcStatus.internal, text, [["allow", "POST"]]), isPlainHttp);
+    return refused(head, httpErrorTrailers(405, GrpcStatus.internal, text, [["allow", "POST"]]), isPlainHttp);
   }
   if (isPlainHttp) {
     const text = `gRPC requires the content-type application/grpc, got "${contentType ?? ""}"`;
-    return refused(head, refusal(415, GrpcStatus.invalidArgument, text), true);
+    return refused(head, httpErrorTrailers(415, GrpcStatus.invalidArgument, text), true);
   }
-  const timeout = valueOf(fields, "grpc-timeout");
-  const timeoutMs = timeout === null ? Number.POSITIVE_INFINITY : millisecondsOf(timeout);
+  const timeout = fieldValue(fields, "grpc-timeout");
+  const timeoutMs = timeout === null ? Number.POSITIVE_INFINITY : parseTimeoutMs(timeout);
   if (timeoutMs === null) {
     const text = `malformed grpc-timeout "${timeout}": write up to eight digits and one of H, M, S, m, u, n`;
-    return refused(head, failure(GrpcStatus.internal, text));
+    return refused(head, errorTrailers(GrpcStatus.internal, text));
   }
   const target = methods.get(path);
-  if (target === undefined) return refused(head, unknown(path, methods));
-  const encoding = valueOf(fields, "grpc-encoding") ?? "identity";
+  if (target === undefined) return refused(head, unknownMethodError(path, methods));
+  const encoding = fieldValue(fields, "grpc-encoding") ?? "identity";
   // Spreading `head` is slow, and this runs for every request with a deadline.
   const { contentLength } = head;
   return {
@@ -80,7 +80,7 @@ export function readCallHead(
 }
 
 /** The first value of a field; null if it was not sent. */
-export function valueOf(fields: readonly Field[], name: string): string | null {
+export function fieldValue(fields: readonly Field[], name: string): string | null {
   for (const field of fields) if (field.name === name) return field.value;
   return null;
 }
@@ -88,20 +88,20 @@ export function valueOf(fields: readonly Field[], name: string): string | null {
 const MS_PER_UNIT: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
 /** Null if it is malformed. */
-function millisecondsOf(timeout: string): number | null {
+function parseTimeoutMs(timeout: string): number | null {
   if (!/^\d{1,8}[HMSmun]$/.test(timeout)) return null;
   const ms = Number.parseInt(timeout, 10) * (MS_PER_UNIT[timeout.charAt(timeout.length - 1)] ?? 0);
   return ms > MAX_TIMER_MS ? Number.POSITIVE_INFINITY : ms;
 }
 
 /** In the words of etcd's server. */
-function unknown(path: string, methods: ReadonlyMap<string, Method>): Ending {
+function unknownMethodError(path: string, methods: ReadonlyMap<string, Method>): Trailers {
   const [, service, name] = /^\/(.*)\/([^/]*)$/.exec(path) ?? [];
   if (service === undefined || name === undefined) {
-    return failure(GrpcStatus.unimplemented, `malformed method name: ${JSON.stringify(path)}`);
+    return errorTrailers(GrpcStatus.unimplemented, `malformed method name: ${JSON.stringify(path)}`);
   }
   const prefix = `/${service}/`;
   const isKnown = [...methods.keys()].some((known) => known.startsWith(prefix));
   const text = isKnown ? `unknown method ${name} for service ${service}` : `unknown service ${service}`;
-  return failure(GrpcStatus.unimplemented, text);
+  return errorTrailers(GrpcStatus.unimplemented, text);
 }

@@ -5,14 +5,14 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import type { BidiCall, CallPeer } from "./call.ts";
-import type { Piece } from "./fair-queue.ts";
+import type { WorkItem } from "./fair-queue.ts";
 import { ErrorCode } from "./http2/frames.ts";
-import type { Ending, Stream, StreamConsumer } from "./http2/stream.ts";
-import { type MessageTaker, readMessages } from "./message-reader.ts";
+import type { Stream, StreamConsumer, Trailers } from "./http2/stream.ts";
+import { type MessageConsumer, readMessages } from "./message-reader.ts";
 import type { PartialMessage } from "./partial-message.ts";
-import { type CallHead, valueOf } from "./request-headers.ts";
+import { type CallHead, fieldValue } from "./request-headers.ts";
 import type { OutgoingMessage, SplitMessage } from "./split-message.ts";
-import { failure, OK, serviceFailure } from "./trailers.ts";
+import { errorTrailers, OK, serviceErrorTrailers } from "./trailers.ts";
 
 /** What the calls of one door share. */
 export interface CallContext {
@@ -21,15 +21,15 @@ export interface CallContext {
   readonly maxReceiveBytes: number;
   /** Bytes of the largest message sent. */
   readonly maxSendBytes: number;
-  readonly isOwn: boolean;
+  readonly isLocal: boolean;
   /** The value of `grpc-accept-encoding`. */
   readonly encodings: string;
 }
 
 /** A unary answer of so few bytes always has room: what a write has done must be told, whatever else waits for the client. */
-const SMALL_ANSWER_BYTES = 1_024;
+const SMALL_RESPONSE_BYTES = 1_024;
 
-export class ServerCall implements BidiCall, StreamConsumer, MessageTaker {
+export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
   readonly peer: CallPeer;
   readonly #context: CallContext;
   readonly #stream: Stream;
@@ -39,12 +39,12 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageTaker {
   #request: Uint8Array | null = null;
   #deadline: Scheduled | null = null;
   /** Work that waits for its turn, or has had it. */
-  #piece: Piece | null = null;
+  #workItem: WorkItem | null = null;
   /** What it is answered is made in its turn. */
-  #hadTurn = false;
+  #usesFairQueue = false;
   /** Somebody has answered to the end: nothing is taken any more. */
-  #isAnswered = false;
-  #isOver = false;
+  #isResponseEnded = false;
+  #isCancelled = false;
   /** Handlers of its end; most calls have none. */
   #onCancel: (() => void)[] | null = null;
   #onMessage: ((message: Uint8Array) => void) | null = null;
@@ -62,39 +62,39 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageTaker {
     return this.#head.path;
   }
 
-  get isOwn(): boolean {
-    return this.#context.isOwn;
+  get isLocal(): boolean {
+    return this.#context.isLocal;
   }
 
   get cancelled(): boolean {
-    return this.#isOver;
+    return this.#isCancelled;
   }
 
   get writable(): boolean {
-    return !this.#isAnswered && !this.#isOver && !this.#stream.isFull;
+    return !this.#isResponseEnded && !this.#isCancelled && !this.#stream.isFull;
   }
 
   metadata(name: string): string | null {
-    return valueOf(this.#head.fields, name);
+    return fieldValue(this.#head.fields, name);
   }
 
   onCancel(handle: () => void): void {
-    if (this.#isOver) handle();
+    if (this.#isCancelled) handle();
     else if (this.#onCancel === null) this.#onCancel = [handle];
     else this.#onCancel.push(handle);
   }
 
-  inTurn(run: () => void): void {
-    const guarded = (): void => this.#guarded(run);
-    if (this.#isOver) return guarded();
-    this.#hadTurn = true;
-    const piece = this.#stream.flow.add(guarded);
+  scheduleWork(run: () => void): void {
+    const guarded = (): void => this.#runGuarded(run);
+    if (this.#isCancelled) return guarded();
+    this.#usesFairQueue = true;
+    const item = this.#stream.flow.add(guarded);
     // What ran at once may have brought about a piece that waits.
-    if (piece !== null) this.#piece = piece;
+    if (item !== null) this.#workItem = item;
   }
 
   write(message: OutgoingMessage): boolean {
-    if (this.#isAnswered || this.#isOver) return false;
+    if (this.#isResponseEnded || this.#isCancelled) return false;
     this.#send(message);
     return this.writable;
   }
@@ -108,9 +108,9 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageTaker {
   }
 
   end(error?: QuorateError): void {
-    if (this.#isAnswered) return;
-    this.#isAnswered = true;
-    this.#stream.end(error === undefined ? OK : serviceFailure(error));
+    if (this.#isResponseEnded) return;
+    this.#isResponseEnded = true;
+    this.#stream.end(error === undefined ? OK : serviceErrorTrailers(error));
   }
 
   onMessage(handle: (message: Uint8Array) => void): void {
@@ -122,11 +122,11 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageTaker {
   }
 
   pause(): void {
-    this.#stream.hold();
+    this.#stream.pause();
   }
 
   resume(): void {
-    this.#stream.release();
+    this.#stream.resume();
   }
 
   /** What the stream calls, from here on. */
@@ -140,33 +140,33 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageTaker {
     if (timeoutMs !== Number.POSITIVE_INFINITY) {
       this.#deadline = this.#context.timers.after(timeoutMs, () => this.#expire());
     }
-    if (target.kind === "bidi") this.#guarded(() => target.handle(this));
+    if (target.kind === "bidi") this.#runGuarded(() => target.handle(this));
   }
 
   received(bytes: Uint8Array, from: number, to: number): void {
-    if (this.#isAnswered) return;
+    if (this.#isResponseEnded) return;
     this.#partial = readMessages(this, this.#partial, bytes, from, to);
   }
 
   ended(): void {
-    if (this.#isAnswered) return;
+    if (this.#isResponseEnded) return;
     const { target } = this.#head;
     if (target === null) return;
     if (this.#partial !== null) {
-      return this.#refuse(failure(GrpcStatus.internal, "the request ended in the middle of a message"));
+      return this.#refuse(errorTrailers(GrpcStatus.internal, "the request ended in the middle of a message"));
     }
-    if (target.kind === "bidi") return this.#guarded(() => this.#onEnd?.());
+    if (target.kind === "bidi") return this.#runGuarded(() => this.#onEnd?.());
     const request = this.#request;
     if (request === null) {
       return this.#refuse(
-        failure(GrpcStatus.unimplemented, `${this.path} expects one request message, but received none`),
+        errorTrailers(GrpcStatus.unimplemented, `${this.path} expects one request message, but received none`),
       );
     }
     this.#request = null;
     // It is needed until it is answered: a read, or a lock, may wait for long.
-    if (!this.keeps(request.length - this.#stream.keptBytes)) return;
+    if (!this.addBufferedBytes(request.length - this.#stream.bufferedBytes)) return;
     try {
-      if (target.kind === "unary") target.handle(request, this, (error, response) => this.#answer(error, response));
+      if (target.kind === "unary") target.handle(request, this, (error, response) => this.#respond(error, response));
       else target.handle(request, this);
     } catch (error) {
       this.#fail(error);
@@ -174,118 +174,124 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageTaker {
   }
 
   drained(): void {
-    if (!this.#isAnswered) this.#guarded(() => this.#onDrain?.());
+    if (!this.#isResponseEnded) this.#runGuarded(() => this.#onDrain?.());
   }
 
   closed(): void {
-    this.#isAnswered = true;
+    this.#isResponseEnded = true;
     this.#request = null;
     this.#partial = null;
-    this.#tellOver();
+    this.#notifyCancelled();
   }
 
   /** Answers a unary call. */
-  #answer(error: QuorateError | null, response: Uint8Array): void {
+  #respond(error: QuorateError | null, response: Uint8Array): void {
     if (error !== null) return this.end(error);
-    if (this.#isAnswered) return;
-    if (response.length <= SMALL_ANSWER_BYTES) this.#stream.send(response);
-    else this.#send(response, this.#hadTurn);
+    if (this.#isResponseEnded) return;
+    if (response.length <= SMALL_RESPONSE_BYTES) this.#stream.send(response);
+    else this.#send(response, this.#usesFairQueue);
     this.end();
   }
 
   /** A message that cannot wait for its client ends its own call, and no other. */
-  #send(message: OutgoingMessage, isInTurn = false): void {
+  #send(message: OutgoingMessage, usesFairQueue = false): void {
     const { maxSendBytes } = this.#context;
     const { length } = message;
     if (length > maxSendBytes) {
       // In the words of etcd's server.
       const text = `grpc: trying to send message larger than max (${length} vs. ${maxSendBytes})`;
-      return this.#giveUp(failure(GrpcStatus.resourceExhausted, text));
+      return this.#failResponse(errorTrailers(GrpcStatus.resourceExhausted, text));
     }
-    if (isInTurn) return this.#stream.answer(message);
-    if (this.#stream.hasRoom(length)) return this.#stream.send(message);
+    if (usesFairQueue) return this.#stream.respond(message);
+    if (this.#stream.hasCapacity(length)) return this.#stream.send(message);
     // Clients ask again, in a while, if they may.
     const text = `quorate: more than ${maxSendBytes} bytes of responses are queued on this connection: request less data at once`;
-    this.#giveUp(failure(GrpcStatus.unavailable, text));
+    this.#failResponse(errorTrailers(GrpcStatus.unavailable, text));
   }
 
   /** The service is told now: its client may not read the end for long. */
-  #giveUp(ending: Ending): void {
-    this.#isAnswered = true;
-    this.#stream.end(ending);
-    this.#tellOver();
+  #failResponse(trailers: Trailers): void {
+    this.#isResponseEnded = true;
+    this.#stream.end(trailers);
+    this.#notifyCancelled();
   }
 
   /** What the reader of messages asks, from here on. */
-  get takesMessages(): boolean {
-    return !this.#isAnswered;
+  get wantsMessages(): boolean {
+    return !this.#isResponseEnded;
   }
 
-  keeps(bytes: number): boolean {
-    if (this.#stream.keep(bytes)) return true;
+  addBufferedBytes(bytes: number): boolean {
+    if (this.#stream.addBufferedBytes(bytes)) return true;
     const text = "this connection has too many large requests in flight; retry when some have completed";
-    this.#refuse(failure(GrpcStatus.resourceExhausted, text));
+    this.#refuse(errorTrailers(GrpcStatus.resourceExhausted, text));
     return false;
   }
 
-  expects(bytes: number): void {
+  expectBytes(bytes: number): void {
     this.#stream.expect(bytes);
   }
 
   /** Whether a message that begins like this may come; if not, the call is over. */
-  accepts(flag: number, length: number): boolean {
+  acceptsPrefix(flag: number, length: number): boolean {
     const { maxReceiveBytes } = this.#context;
-    if (flag !== 0) this.#refuse(this.#refusalOfFlag(flag));
+    if (flag !== 0) this.#refuse(this.#compressionFlagError(flag));
     else if (length > maxReceiveBytes) {
       // In the words of etcd's server.
       const text = `grpc: received message larger than max (${length} vs. ${maxReceiveBytes})`;
-      this.#refuse(failure(GrpcStatus.resourceExhausted, text));
+      this.#refuse(errorTrailers(GrpcStatus.resourceExhausted, text));
     }
-    return !this.#isAnswered;
+    return !this.#isResponseEnded;
   }
 
-  #refusalOfFlag(flag: number): Ending {
+  #compressionFlagError(flag: number): Trailers {
     const { encoding } = this.#head;
-    if (flag !== 1) return failure(GrpcStatus.internal, `a message has the flag ${flag}, which is neither 0 nor 1`);
+    if (flag !== 1)
+      return errorTrailers(GrpcStatus.internal, `a message has the flag ${flag}, which is neither 0 nor 1`);
     if (encoding === "identity") {
-      return failure(GrpcStatus.internal, "a message is flagged as compressed, but grpc-encoding names no compression");
+      return errorTrailers(
+        GrpcStatus.internal,
+        "a message is flagged as compressed, but grpc-encoding names no compression",
+      );
     }
     const text = `"${encoding}" compression is not supported: send uncompressed messages`;
-    return failure(GrpcStatus.unimplemented, text, [["grpc-accept-encoding", this.#context.encodings]]);
+    return errorTrailers(GrpcStatus.unimplemented, text, [["grpc-accept-encoding", this.#context.encodings]]);
   }
 
-  take(message: Uint8Array): void {
+  consumeMessage(message: Uint8Array): void {
     const { target } = this.#head;
     if (target?.kind === "bidi") {
-      this.#guarded(() => this.#onMessage?.(message));
+      this.#runGuarded(() => this.#onMessage?.(message));
     } else if (this.#request === null) {
       this.#request = message;
       // It is kept until the client ends the request, which it may never do.
-      if (!this.#stream.remoteEnded) this.keeps(message.length);
+      if (!this.#stream.remoteEnded) this.addBufferedBytes(message.length);
     } else {
-      this.#refuse(failure(GrpcStatus.unimplemented, `${this.path} expects one request message, but received more`));
+      this.#refuse(
+        errorTrailers(GrpcStatus.unimplemented, `${this.path} expects one request message, but received more`),
+      );
     }
   }
 
   /** Answers in place of the service, and tells it. */
-  #refuse(ending: Ending): void {
-    if (this.#isAnswered) return;
-    this.#isAnswered = true;
+  #refuse(trailers: Trailers): void {
+    if (this.#isResponseEnded) return;
+    this.#isResponseEnded = true;
     this.#request = null;
     this.#partial = null;
-    this.#stream.end(ending);
-    this.#tellOver();
+    this.#stream.end(trailers);
+    this.#notifyCancelled();
   }
 
   /** The client does not wait any longer. */
   #expire(): void {
-    this.#isAnswered = true;
-    this.#stream.abort(failure(GrpcStatus.deadlineExceeded, "context deadline exceeded"), ErrorCode.cancel);
-    this.#tellOver();
+    this.#isResponseEnded = true;
+    this.#stream.abort(errorTrailers(GrpcStatus.deadlineExceeded, "context deadline exceeded"), ErrorCode.cancel);
+    this.#notifyCancelled();
   }
 
   /** Runs a service's code. What it throws is its call's misfortune, and nobody else's. */
-  #guarded(run: () => void): void {
+  #runGuarded(run: () => void): void {
     try {
       run();
     } catch (error) {
@@ -298,15 +304,15 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageTaker {
     this.end(new QuorateError("INTERNAL", GrpcStatus.internal, `internal error: ${text}`, { cause: error }));
   }
 
-  #tellOver(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+  #notifyCancelled(): void {
+    if (this.#isCancelled) return;
+    this.#isCancelled = true;
     this.#deadline?.cancel();
-    const piece = this.#piece;
-    if (piece?.leave() === true) piece.run();
+    const item = this.#workItem;
+    if (item?.dequeue() === true) item.run();
     const handlers = this.#onCancel;
     if (handlers === null) return;
     this.#onCancel = null;
-    for (const handle of handlers) this.#guarded(handle);
+    for (const handle of handlers) this.#runGuarded(handle);
   }
 }

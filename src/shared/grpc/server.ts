@@ -16,7 +16,7 @@ import { FairQueue } from "./fair-queue.ts";
 import { type Gunzip, GzipCall } from "./gzip-call.ts";
 import type { HttpHandler } from "./http-exchange.ts";
 import { type ConnectionContext, Http2Connection } from "./http2/connection.ts";
-import { Turn } from "./http2/flush-scheduler.ts";
+import { FlushScheduler } from "./http2/flush-scheduler.ts";
 import { DEFAULT_LIMITS, type Limits } from "./http2/limits.ts";
 import { Slab } from "./http2/slab.ts";
 import { Http2Exchange } from "./http2-exchange.ts";
@@ -24,15 +24,15 @@ import { LazyTimers } from "./lazy-timers.ts";
 import { ReadScheduler } from "./read-scheduler.ts";
 import { type CallHead, readCallHead } from "./request-headers.ts";
 import { ServerCall } from "./server-call.ts";
-import { ANSWER_HEAD } from "./trailers.ts";
+import { RESPONSE_HEADERS } from "./trailers.ts";
 
-export interface DoorOptions {
+export interface GrpcServerOptions {
   readonly clock: Clock;
   readonly methods: readonly Method[];
   /** Bytes of the largest message taken from a client. */
   readonly maxReceiveBytes: number;
   /** The value of `Call.isOwn` for every call. Default: false. */
-  readonly isOwn?: boolean;
+  readonly isLocal?: boolean;
   /** Serves requests that are not gRPC calls. Without it they get status 405 or 415. */
   readonly http?: HttpHandler | undefined;
   /** Without it, compressed messages are refused. */
@@ -41,16 +41,16 @@ export interface DoorOptions {
   readonly limits?: Partial<Limits>;
 }
 
-export class GrpcDoor {
+export class GrpcServer {
   readonly #clock: Clock;
   readonly #timers: LazyTimers;
   readonly #context: ConnectionContext<CallHead>;
   readonly #connections = new Set<Http2Connection<CallHead>>();
   #isClosed = false;
   /** Called whenever a connection is gone, while the door closes. */
-  #gone: (() => void) | null = null;
+  #onConnectionClosed: (() => void) | null = null;
 
-  constructor({ clock, methods, maxReceiveBytes, isOwn = false, http, gunzip, ...options }: DoorOptions) {
+  constructor({ clock, methods, maxReceiveBytes, isLocal = false, http, gunzip, ...options }: GrpcServerOptions) {
     const limits = { ...DEFAULT_LIMITS, ...options.limits };
     const byPath = new Map(methods.map((method) => [method.path, method]));
     const encodings = gunzip === undefined ? "identity" : "identity,gzip";
@@ -59,7 +59,7 @@ export class GrpcDoor {
       timers: this.#timers,
       encodings,
       maxReceiveBytes,
-      isOwn,
+      isLocal,
       maxSendBytes: limits.maxUnreadBytes,
     };
     this.#clock = clock;
@@ -67,12 +67,12 @@ export class GrpcDoor {
       clock,
       limits,
       slab: new Slab(),
-      turn: new Turn(clock),
-      fairly: new FairQueue(clock),
+      flushScheduler: new FlushScheduler(clock),
+      fairQueue: new FairQueue(clock),
       reads: new ReadScheduler(clock),
       connections: this.#connections,
       service: {
-        answerHead: ANSWER_HEAD,
+        responseHeaders: RESPONSE_HEADERS,
         readHead: (fields) => readCallHead(fields, limits.maxHeaderListBytes, byPath),
         open: (stream, head, peer) => {
           if (head.isPlainHttp && http !== undefined) return new Http2Exchange(stream, head, peer, http);
@@ -101,7 +101,7 @@ export class GrpcDoor {
     const http2: Http2Connection<CallHead> = new Http2Connection(connection, peer, this.#context, () => {
       this.#connections.delete(http2);
       this.#timers.release();
-      this.#gone?.();
+      this.#onConnectionClosed?.();
     });
     this.#connections.add(http2);
   }
@@ -110,7 +110,7 @@ export class GrpcDoor {
   async close(drainMs: number): Promise<void> {
     this.#isClosed = true;
     if (drainMs <= 0) {
-      for (const connection of this.#connections) connection.cut();
+      for (const connection of this.#connections) connection.destroy();
       return;
     }
     for (const connection of this.#connections) connection.drain();
@@ -119,12 +119,12 @@ export class GrpcDoor {
         for (const connection of this.#connections) connection.endDrain();
         resolve();
       });
-      this.#gone = () => {
+      this.#onConnectionClosed = () => {
         if (this.#connections.size > 0) return;
         timer.cancel();
         resolve();
       };
-      this.#gone();
+      this.#onConnectionClosed();
     });
   }
 }

@@ -13,7 +13,7 @@ test("every text comes back, in a field that is sound", () => {
   fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       const field = new Field("grpc-message", percentEncode(text));
-      assert.equal(field.flaw, null);
+      assert.equal(field.validationError, null);
       assert.equal(percentDecode(field.value), text);
     }),
   );
@@ -22,7 +22,7 @@ test("every text comes back, in a field that is sound", () => {
 test("a text that is too long is cut, and still sound", () => {
   for (const text of [" ".repeat(5_000), "x ".repeat(4_000), "é".repeat(3_000)]) {
     const field = new Field("grpc-message", percentEncode(text));
-    assert.equal(field.flaw, null);
+    assert.equal(field.validationError, null);
     assert.ok(field.value.length < 4_100);
   }
 });

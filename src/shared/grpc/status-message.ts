@@ -1,7 +1,7 @@
 /** "grpc-message": the text of a status, as header fields carry it (gRPC over HTTP/2, "Percent-Encoded"). */
 
 /** Octets of a status message as it is sent; some clients take only 8 KiB of header fields. */
-const LONGEST_MESSAGE = 4_096;
+const MAX_MESSAGE_BYTES = 4_096;
 
 /**
  * Printable ASCII as it is, other octets of the UTF-8 as "%" and two digits; blanks at either end, too, where no field
@@ -11,13 +11,13 @@ export function percentEncode(message: string): string {
   let text = "";
   const octets = new TextEncoder().encode(message);
   for (const [at, octet] of octets.entries()) {
-    const isAtEnd = at === 0 || at === octets.length - 1 || text.length === LONGEST_MESSAGE - 1;
+    const isAtEnd = at === 0 || at === octets.length - 1 || text.length === MAX_MESSAGE_BYTES - 1;
     const isPlain = octet > SPACE && octet < DELETE && octet !== PERCENT;
     text +=
       isPlain || (octet === SPACE && !isAtEnd)
         ? String.fromCharCode(octet)
         : `%${octet.toString(16).toUpperCase().padStart(2, "0")}`;
-    if (text.length >= LONGEST_MESSAGE) break;
+    if (text.length >= MAX_MESSAGE_BYTES) break;
   }
   return text;
 }

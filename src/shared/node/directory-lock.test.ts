@@ -17,7 +17,7 @@ function directoryFor(context: TestContext, name = ""): string {
 }
 
 /** A process that takes the lock, says "locked" or "busy", and keeps it until its end. */
-async function owner(context: TestContext, directory: string): Promise<{ child: ChildProcess; said: string }> {
+async function spawnOwner(context: TestContext, directory: string): Promise<{ child: ChildProcess; output: string }> {
   const module = new URL("./directory-lock.ts", import.meta.url).href;
   const script = `
     import { lockDirectory } from ${JSON.stringify(module)};
@@ -29,8 +29,8 @@ async function owner(context: TestContext, directory: string): Promise<{ child: 
     stdio: ["ignore", "pipe", "inherit"],
   });
   context.after(() => child.kill("SIGKILL"));
-  const [said] = (await once(child.stdout, "data")) as [Buffer];
-  return { child, said: said.toString() };
+  const [output] = (await once(child.stdout, "data")) as [Buffer];
+  return { child, output: output.toString() };
 }
 
 test("a directory is taken once, and again after release, and leaves nothing behind", async (context) => {
@@ -50,8 +50,8 @@ test("a directory is taken once, and again after release, and leaves nothing beh
 
 test("another process is refused while the owner lives, also when it is stopped; a killed owner frees the directory", async (context) => {
   const directory = directoryFor(context);
-  const { child, said } = await owner(context, directory);
-  assert.equal(said, "locked");
+  const { child, output } = await spawnOwner(context, directory);
+  assert.equal(output, "locked");
   const busy = { code: "EBUSY", message: new RegExp(`process ${child.pid};`) };
   await assert.rejects(lockDirectory(directory), busy);
   child.kill("SIGSTOP");
@@ -66,7 +66,7 @@ test("another process is refused while the owner lives, also when it is stopped;
 
 test("a reader leaves the socket of a killed owner", async (context) => {
   const directory = directoryFor(context);
-  const { child } = await owner(context, directory);
+  const { child } = await spawnOwner(context, directory);
   child.kill("SIGKILL");
   await once(child, "exit");
   const before = fs.readdirSync(directory);

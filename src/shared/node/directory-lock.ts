@@ -29,9 +29,9 @@ const maxSocketPathBytes = 103;
 const prefix = "lock-";
 /** `lock-<pid>-<random>`. All releases use this name, so that they exclude each other. */
 const socketName = /^lock-\d+-[0-9a-f]{12}$/;
-const attempts = 5;
+const maxAttempts = 5;
 /** What binding a socket is refused with on a file system that has none; each process there gets the same answer. */
-const noSocketsHere = ["EOPNOTSUPP", "ENOTSUP", "EPERM"];
+const socketsUnsupportedCodes = ["EOPNOTSUPP", "ENOTSUP", "EPERM"];
 const maxRetryDelayMs = 50;
 
 /** @throws DiskError with code EBUSY that names the process which has the directory. */
@@ -43,7 +43,7 @@ export async function lockDirectory(
     try {
       return await (process.platform === "win32" ? lockWithPipe(directory) : tryLock(directory, keepStale));
     } catch (error) {
-      if (!hasCode(error, ["EBUSY"]) || attempt === attempts) throw error;
+      if (!hasCode(error, ["EBUSY"]) || attempt === maxAttempts) throw error;
     }
     await wait(1 + Math.random() * maxRetryDelayMs);
   }
@@ -56,7 +56,7 @@ async function lockWithPipe(directory: string): Promise<{ release(): Promise<voi
     const server = await listenOnPath(`\\\\?\\pipe\\quorate-${createHash("sha256").update(path).digest("hex")}`);
     return { release: () => stop(server) };
   } catch (error) {
-    throw hasCode(error, ["EADDRINUSE"]) ? taken(directory, "another process") : error;
+    throw hasCode(error, ["EADDRINUSE"]) ? inUseError(directory, "another process") : error;
   }
 }
 
@@ -66,25 +66,29 @@ function hasCode(error: unknown, codes: readonly string[]): boolean {
 
 async function tryLock(directory: string, keepStale: boolean): Promise<{ release(): Promise<void> }> {
   try {
-    return await tryLockAt(await placeInside(directory), directory, keepStale);
+    return await tryLockAt(await socketLocationFor(directory), directory, keepStale);
   } catch (error) {
-    if (!hasCode(error, noSocketsHere)) throw error;
-    return tryLockAt(await placeElsewhere(directory), directory, keepStale);
+    if (!hasCode(error, socketsUnsupportedCodes)) throw error;
+    return tryLockAt(await tempSocketLocation(directory), directory, keepStale);
   }
 }
 
-async function tryLockAt(place: Place, directory: string, keepStale: boolean): Promise<{ release(): Promise<void> }> {
-  const own = `${prefix}${process.pid}-${randomBytes(6).toString("hex")}`;
+async function tryLockAt(
+  location: SocketLocation,
+  directory: string,
+  keepStale: boolean,
+): Promise<{ release(): Promise<void> }> {
+  const ownName = `${prefix}${process.pid}-${randomBytes(6).toString("hex")}`;
   try {
-    const server = await listenOnPath(place.socketPath(own));
+    const server = await listenOnPath(location.socketPath(ownName));
     try {
-      for (const name of await fs.promises.readdir(place.directory)) {
-        if (name === own || !(await isLockSocket(place.directory, name))) continue;
-        if (await answers(place.socketPath(name))) throw taken(directory, `process ${name.split("-")[1]}`);
-        if (!keepStale) await fs.promises.rm(join(place.directory, name), { force: true });
+      for (const name of await fs.promises.readdir(location.directory)) {
+        if (name === ownName || !(await isLockSocket(location.directory, name))) continue;
+        if (await isListening(location.socketPath(name))) throw inUseError(directory, `process ${name.split("-")[1]}`);
+        if (!keepStale) await fs.promises.rm(join(location.directory, name), { force: true });
       }
       // Between bind and listen a socket refuses connections, so a competitor may have removed ours as stale.
-      if (!(await isLockSocket(place.directory, own))) throw taken(directory, "another process");
+      if (!(await isLockSocket(location.directory, ownName))) throw inUseError(directory, "another process");
     } catch (error) {
       await stop(server);
       throw error;
@@ -95,11 +99,11 @@ async function tryLockAt(place: Place, directory: string, keepStale: boolean): P
         if (released) return;
         released = true;
         await stop(server);
-        await place.close();
+        await location.close();
       },
     };
   } catch (error) {
-    await place.close();
+    await location.close();
     throw error;
   }
 }
@@ -115,7 +119,7 @@ async function isLockSocket(directory: string, name: string): Promise<boolean> {
   }
 }
 
-function taken(directory: string, owner: string): DiskError {
+function inUseError(directory: string, owner: string): DiskError {
   return diskError(
     "EBUSY",
     `the data directory ${directory} is in use by ${owner}; stop that process or choose another directory, or pass shared: true to start() in every process`,
@@ -123,30 +127,30 @@ function taken(directory: string, owner: string): DiskError {
 }
 
 /** Where the sockets of a directory are, and under which path they can be reached in spite of the limit on length. */
-export interface Place {
+export interface SocketLocation {
   readonly directory: string;
   socketPath(name: string): string;
   close(): Promise<void>;
 }
 
-export async function placeInside(directory: string): Promise<Place> {
-  const longest = join(directory, `${prefix}4294967295-${"0".repeat(12)}`);
-  if (Buffer.byteLength(longest) <= maxSocketPathBytes) {
+export async function socketLocationFor(directory: string): Promise<SocketLocation> {
+  const longestPath = join(directory, `${prefix}4294967295-${"0".repeat(12)}`);
+  if (Buffer.byteLength(longestPath) <= maxSocketPathBytes) {
     return { directory, socketPath: (name) => join(directory, name), close: async () => undefined };
   }
   if (process.platform === "linux") {
     const handle = await fs.promises.open(directory, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY);
     return { directory, socketPath: (name) => `/proc/self/fd/${handle.fd}/${name}`, close: () => handle.close() };
   }
-  return placeElsewhere(directory);
+  return tempSocketLocation(directory);
 }
 
 /** For a directory whose path is too long, or whose file system has no sockets: a place for temporary files. */
-async function placeElsewhere(directory: string): Promise<Place> {
+async function tempSocketLocation(directory: string): Promise<SocketLocation> {
   const { dev, ino } = await fs.promises.stat(directory, { bigint: true });
-  const other = join(os.tmpdir(), `quorate-${dev.toString(36)}-${ino.toString(36)}`);
-  await fs.promises.mkdir(other, { recursive: true, mode: 0o700 });
-  return { directory: other, socketPath: (name) => join(other, name), close: async () => undefined };
+  const tempDirectory = join(os.tmpdir(), `quorate-${dev.toString(36)}-${ino.toString(36)}`);
+  await fs.promises.mkdir(tempDirectory, { recursive: true, mode: 0o700 });
+  return { directory: tempDirectory, socketPath: (name) => join(tempDirectory, name), close: async () => undefined };
 }
 
 /** Listens on a Unix socket or named pipe, without keeping the process alive. */
@@ -175,16 +179,16 @@ function stop(server: net.Server): Promise<void> {
 }
 
 /** Whether a process listens behind this socket. Only a refusal, or that nothing is there any more, says no. */
-function answers(path: string): Promise<boolean> {
+function isListening(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = net.connect(path);
-    const end = (alive: boolean): void => {
+    const settle = (alive: boolean): void => {
       socket.destroy();
       resolve(alive);
     };
-    socket.once("connect", () => end(true));
+    socket.once("connect", () => settle(true));
     socket.once("error", (error: Error & { code?: string }) => {
-      end(error.code !== "ECONNREFUSED" && error.code !== "ENOENT" && error.code !== "ENOTSOCK");
+      settle(error.code !== "ECONNREFUSED" && error.code !== "ENOENT" && error.code !== "ENOTSOCK");
     });
   });
 }

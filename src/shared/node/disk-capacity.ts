@@ -3,7 +3,7 @@ import { readdir, stat, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
 /** Bytes that are free for it, and those it has. It need not be there yet. Infinity where the system does not tell. */
-export async function diskRoom(directory: string): Promise<number> {
+export async function diskCapacity(directory: string): Promise<number> {
   return (await freeBytes(directory)) + (await usedBytes(directory));
 }
 

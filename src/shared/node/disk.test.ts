@@ -15,8 +15,8 @@ function directoryFor(context: TestContext): string {
 test("the three ways to open a file", async (context) => {
   const path = join(directoryFor(context), "file");
   await assert.rejects(nodeDisk.open(path, "read"), { code: "ENOENT" });
-  const made = await nodeDisk.open(path, "create");
-  await made.close();
+  const created = await nodeDisk.open(path, "create");
+  await created.close();
   await assert.rejects(nodeDisk.open(path, "create"), { code: "EEXIST" });
   const file = await nodeDisk.open(path, "write");
   await file.write([Buffer.from("abc")], 2);
@@ -43,9 +43,9 @@ test("pieces land one behind the other, in this thread or in the pool, however m
       await file.truncate(0);
       await file[write](pieces, 5);
       assert.equal(await file.size(), 5 + expected.length);
-      const back = Buffer.alloc(expected.length + 10);
-      assert.equal(await file.read(back, 5), expected.length);
-      assert.ok(back.subarray(0, expected.length).equals(expected), `${write} of ${count} pieces of ${size}`);
+      const readBack = Buffer.alloc(expected.length + 10);
+      assert.equal(await file.read(readBack, 5), expected.length);
+      assert.ok(readBack.subarray(0, expected.length).equals(expected), `${write} of ${count} pieces of ${size}`);
     }
   }
   assert.equal(await file.read(Buffer.alloc(1), 1 << 30), 0);

@@ -149,7 +149,7 @@ class NodeFile implements DiskFile {
       while (rest.length > 0) {
         const { bytesWritten } = await writePieces(this.#descriptor, rest, offset);
         offset += bytesWritten;
-        rest = behind(rest, bytesWritten);
+        rest = skipBytes(rest, bytesWritten);
       }
     }
   }
@@ -161,7 +161,7 @@ class NodeFile implements DiskFile {
   async writeAndSync(pieces: readonly Uint8Array[], offset: number): Promise<void> {
     let bytes = 0;
     for (const piece of pieces) bytes += piece.length;
-    if (bytes <= smallBatchBytes) this.#writeNow(pieces, offset);
+    if (bytes <= smallBatchBytes) this.#writeSync(pieces, offset);
     else await this.write(pieces, offset);
     await sync(this.#descriptor, fs.fdatasync);
   }
@@ -190,31 +190,31 @@ class NodeFile implements DiskFile {
     this.#direct = descriptor && new DirectWriter({ descriptor, cached: this, now, mayBlock: this.#mayBlock });
   }
 
-  #writeNow(pieces: readonly Uint8Array[], offset: number): void {
+  #writeSync(pieces: readonly Uint8Array[], offset: number): void {
     this.#direct?.invalidate();
     for (let first = 0; first < pieces.length; first += maxPiecesPerCall) {
       let rest = pieces.slice(first, first + maxPiecesPerCall);
       while (rest.length > 0) {
         const written = fs.writevSync(this.#descriptor, rest, offset);
         offset += written;
-        rest = behind(rest, written);
+        rest = skipBytes(rest, written);
       }
     }
   }
 }
 
 /** What is left of the pieces behind their first `taken` bytes: a system call may take less than it was given. */
-function behind(pieces: Uint8Array[], taken: number): Uint8Array[] {
+function skipBytes(pieces: Uint8Array[], written: number): Uint8Array[] {
   let at = 0;
   while (at < pieces.length) {
     const piece = pieces[at];
-    if (piece === undefined || taken < piece.length) break;
-    taken -= piece.length;
+    if (piece === undefined || written < piece.length) break;
+    written -= piece.length;
     at++;
   }
   const rest = pieces.slice(at);
   const head = rest[0];
-  if (head !== undefined && taken > 0) rest[0] = head.subarray(taken);
+  if (head !== undefined && written > 0) rest[0] = head.subarray(written);
   return rest;
 }
 

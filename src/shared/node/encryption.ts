@@ -48,7 +48,7 @@ export interface EncryptionOptions {
   /** Protocols offered to who connects (ALPN), the best first. */
   readonly protocols?: readonly string[];
   /** How often files are looked at for changes; 10 s unless given. */
-  readonly lookEveryMs?: number;
+  readonly pollIntervalMs?: number;
   /** Who connects must have proved who it is by then; 10 s unless given. */
   readonly handshakeMs?: number;
   /** TLS versions and cipher suites. */
@@ -62,7 +62,7 @@ export interface EncryptionOptions {
   readonly exchangesRejections?: boolean;
 }
 
-const LOOK_EVERY_MS = 10_000;
+const POLL_INTERVAL_MS = 10_000;
 const HANDSHAKE_MS = 10_000;
 /** TLS's bad_certificate alert. Node cannot send an alert after the handshake, so members send it as data. */
 const BAD_CERTIFICATE = Uint8Array.of(21, 3, 3, 0, 2, 2, 42);
@@ -87,7 +87,7 @@ export class Encryption implements Disposable {
     this.#files = files;
     this.#options = options;
     this.#warnRejected = throttledWarning(options.logger);
-    this.#credentials = read(files, options);
+    this.#credentials = loadCredentials(files, options);
     const warnClosed = throttledWarning(options.logger);
     this.#connections = new VerifiedConnections({
       trust: () => this.#credentials.trust,
@@ -95,8 +95,8 @@ export class Encryption implements Disposable {
       closing: (socket, reason) =>
         warnClosed(`closed the connection of a ${options.side}${sourceOf(socket)}: ${reason}`),
     });
-    const interval = options.lookEveryMs ?? LOOK_EVERY_MS;
-    for (const path of pathsOf(files)) watchFile(path, { persistent: false, interval }, this.#readAgain);
+    const interval = options.pollIntervalMs ?? POLL_INTERVAL_MS;
+    for (const path of pathsOf(files)) watchFile(path, { persistent: false, interval }, this.#reload);
   }
 
   /** Connections are given to `accept` when the other end has proved who it is, where that is asked for. */
@@ -135,8 +135,8 @@ export class Encryption implements Disposable {
       const untrusted = socket.authorizationError;
       // Port probes close the connection without a handshake.
       if (error.code === "ECONNRESET" && !untrusted) return;
-      const why = untrusted ? `the remote side's certificate is not trusted: ${untrusted}` : reasonOf(error);
-      warnHandshake(`${rejected} because the TLS handshake failed: ${why}${source}`);
+      const reason = untrusted ? `the remote side's certificate is not trusted: ${untrusted}` : reasonOf(error);
+      warnHandshake(`${rejected} because the TLS handshake failed: ${reason}${source}`);
     });
     this.#servers.add(server);
     server.once("close", () => this.#servers.delete(server));
@@ -188,13 +188,13 @@ export class Encryption implements Disposable {
 
   /** Looks at the files no more. Connections, and servers, are their owners' to close. */
   [Symbol.dispose](): void {
-    for (const path of pathsOf(this.#files)) unwatchFile(path, this.#readAgain);
+    for (const path of pathsOf(this.#files)) unwatchFile(path, this.#reload);
   }
 
-  readonly #readAgain = (): void => {
+  readonly #reload = (): void => {
     const { logger, side } = this.#options;
     try {
-      this.#credentials = read(this.#files, this.#options);
+      this.#credentials = loadCredentials(this.#files, this.#options);
       for (const server of this.#servers) {
         server.setSecureContext(this.#credentials.incoming);
         this.#credentials.trust.applyTo(server);
@@ -202,8 +202,8 @@ export class Encryption implements Disposable {
       logger.info({}, `reloaded the certificates for ${side}s`);
     } catch (error) {
       // One of them may be new, and the other not yet.
-      const why = isError(error) ? error.message : String(error);
-      logger.warn({}, `cannot load the new certificates for ${side}s, keeping the previous ones: ${why}`);
+      const reason = isError(error) ? error.message : String(error);
+      logger.warn({}, `cannot load the new certificates for ${side}s, keeping the previous ones: ${reason}`);
     }
   };
 }
@@ -235,10 +235,10 @@ function onHandshake(server: ReturnType<typeof createServer>, handle: (socket: T
 
 function throttledWarning(logger: Logger): (message: string) => void {
   let last = "";
-  const tell = onceAMinute(nodeClock, (count) => logger.warn({ refused: count }, last));
+  const warn = onceAMinute(nodeClock, (count) => logger.warn({ refused: count }, last));
   return (message) => {
     last = message;
-    tell();
+    warn();
   };
 }
 
@@ -252,7 +252,10 @@ function pathsOf({ certFile, keyFile, trustedCaFile, clientCertFile, clientKeyFi
   return [...paths].filter((path) => path !== undefined);
 }
 
-function read(files: CertificateFiles, { context, policy, clientCertAuth, logger }: EncryptionOptions): Credentials {
+function loadCredentials(
+  files: CertificateFiles,
+  { context, policy, clientCertAuth, logger }: EncryptionOptions,
+): Credentials {
   const { certFile, keyFile, trustedCaFile, clientCertFile, clientKeyFile } = files;
   const verifies = clientCertAuth === true || policy !== undefined;
   const withoutFile = (): Trust => (verifies ? Trust.system() : Trust.default());
@@ -276,7 +279,7 @@ function read(files: CertificateFiles, { context, policy, clientCertAuth, logger
       outgoing: clientPair === null ? own : createSecureContext({ ...incoming, ...clientPair }),
     };
   } catch (error) {
-    throw unusable(
+    throw configError(
       `${pathsOf(files).join(", ")} cannot be used together`,
       error,
       "provide a certificate, its matching key and the CA certificates in PEM format",
@@ -302,13 +305,13 @@ function readPem(path: string): string {
   try {
     text = readPemFile(path);
   } catch (error) {
-    throw unusable(`${path} cannot be read`, error, "provide a PEM file that this user can read");
+    throw configError(`${path} cannot be read`, error, "provide a PEM file that this user can read");
   }
-  if (text === null) throw unusable(`${path} is not a PEM file`, null, "convert it with openssl");
+  if (text === null) throw configError(`${path} is not a PEM file`, null, "convert it with openssl");
   return text;
 }
 
-function unusable(what: string, cause: unknown, advice: string): QuorateError {
-  const why = isError(cause) ? `: ${cause.message}` : "";
-  return new QuorateError("CONFIG", GrpcStatus.invalidArgument, `${what}${why}; ${advice}`, { cause });
+function configError(description: string, cause: unknown, advice: string): QuorateError {
+  const reason = isError(cause) ? `: ${cause.message}` : "";
+  return new QuorateError("CONFIG", GrpcStatus.invalidArgument, `${description}${reason}; ${advice}`, { cause });
 }

@@ -8,7 +8,7 @@ import { rotatedLookup } from "./host-addresses.ts";
 import { readSocket } from "./socket-reader.ts";
 
 /** Pieces of one write up to this many bytes together are copied into one buffer: cheaper than a long list. */
-const joinBytes = 16 * 1024;
+const maxConcatBytes = 16 * 1024;
 const noBytes = new Uint8Array(0);
 
 /** Idle time after which the system asks whether the other end still lives. */
@@ -93,12 +93,12 @@ class TcpConnection implements Connection {
   readonly #socket: net.Socket;
   readonly #isEncrypted: boolean;
   #error: Error | null = null;
-  #borrow: ((chunk: Uint8Array) => boolean) | null = null;
-  #drained: (() => void) | null = null;
-  #closed: ((reason: Error | null) => void) | null = null;
+  #borrowHandler: ((chunk: Uint8Array) => boolean) | null = null;
+  #drainHandler: (() => void) | null = null;
+  #closeHandler: ((reason: Error | null) => void) | null = null;
   /** Set once the socket is closed; told to `onClose` also when that comes late. */
   #ended = false;
-  #toldEnd = false;
+  #closeNotified = false;
 
   constructor(socket: net.Socket) {
     this.#socket = socket;
@@ -109,7 +109,7 @@ class TcpConnection implements Connection {
     });
     socket.once("close", () => {
       this.#ended = true;
-      this.#tellEnd();
+      this.#notifyClose();
     });
   }
 
@@ -120,13 +120,13 @@ class TcpConnection implements Connection {
     for (const piece of pieces) bytes += piece.length;
     if (pieces.length === 1 && pieces[0] !== undefined) {
       this.#writeOne(pieces[0]);
-    } else if (bytes <= joinBytes) {
+    } else if (bytes <= maxConcatBytes) {
       this.#writeOne(Buffer.concat(pieces, bytes));
     } else {
       socket.cork();
       const last = pieces.length - 1;
       pieces.forEach((piece, at) => {
-        if (at === last) socket.write(piece, this.#written);
+        if (at === last) socket.write(piece, this.#onWritten);
         else socket.write(piece);
       });
       socket.uncork();
@@ -138,28 +138,28 @@ class TcpConnection implements Connection {
   #writeOne(bytes: Uint8Array): void {
     const socket = this.#socket;
     if (this.#isEncrypted || socket.writableLength > 0) {
-      socket.write(bytes, this.#written);
+      socket.write(bytes, this.#onWritten);
       return;
     }
     socket.write(bytes);
-    if (socket.writableLength > 0) socket.write(noBytes, this.#written);
+    if (socket.writableLength > 0) socket.write(noBytes, this.#onWritten);
   }
 
   onData(handle: (chunk: Uint8Array) => void): void {
-    readSocket(this.#socket, handle, (chunk) => this.#borrow?.(chunk) === true);
+    readSocket(this.#socket, handle, (chunk) => this.#borrowHandler?.(chunk) === true);
   }
 
   onBorrowedData(handle: (chunk: Uint8Array) => boolean): void {
-    this.#borrow = handle;
+    this.#borrowHandler = handle;
   }
 
   onClose(handle: (reason: Error | null) => void): void {
-    this.#closed = handle;
-    if (this.#ended) queueMicrotask(() => this.#tellEnd());
+    this.#closeHandler = handle;
+    if (this.#ended) queueMicrotask(() => this.#notifyClose());
   }
 
   onDrain(handle: () => void): void {
-    this.#drained = handle;
+    this.#drainHandler = handle;
   }
 
   pause(): void {
@@ -175,13 +175,13 @@ class TcpConnection implements Connection {
     this.#socket.destroy();
   }
 
-  readonly #written = (): void => {
-    if (this.#socket.writableLength === 0 && !this.#ended && !this.#socket.destroyed) this.#drained?.();
+  readonly #onWritten = (): void => {
+    if (this.#socket.writableLength === 0 && !this.#ended && !this.#socket.destroyed) this.#drainHandler?.();
   };
 
-  #tellEnd(): void {
-    if (this.#toldEnd || this.#closed === null) return;
-    this.#toldEnd = true;
-    this.#closed(this.#error);
+  #notifyClose(): void {
+    if (this.#closeNotified || this.#closeHandler === null) return;
+    this.#closeNotified = true;
+    this.#closeHandler(this.#error);
   }
 }

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { OneAtATime } from "./serial-queue.ts";
+import { SerialQueue } from "./serial-queue.ts";
 
 test("work is done one piece after the other, also behind one that fails", async () => {
-  const line = new OneAtATime();
+  const line = new SerialQueue();
   const log: string[] = [];
   const piece = (name: string, error: Error | null = null) =>
     line.run(async () => {

@@ -1,5 +1,5 @@
 /** Work that is done one piece after the other, in the order in which it came; a piece that fails holds up no other. */
-export class OneAtATime {
+export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
   #count = 0;
 

@@ -90,8 +90,12 @@ export class Trust {
 function linkedChain(socket: TLSSocket): X509Certificate[] {
   const chain = new Set<DetailedPeerCertificate>();
   // A self-signed certificate is its own issuer.
-  for (let one = socket.getPeerCertificate(true); one?.raw && !chain.has(one); one = one.issuerCertificate) {
-    chain.add(one);
+  for (
+    let certificate = socket.getPeerCertificate(true);
+    certificate?.raw && !chain.has(certificate);
+    certificate = certificate.issuerCertificate
+  ) {
+    chain.add(certificate);
   }
   return Array.from(chain, ({ raw }) => new X509Certificate(raw));
 }

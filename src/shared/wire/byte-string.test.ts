@@ -6,35 +6,35 @@ import { byteString, byteStringOfText, bytesOf, conversion, portableConversion, 
 const everyByte = Uint8Array.from({ length: 256 }, (_, i) => i);
 
 suite("byte strings", () => {
-  for (const [name, way] of [
+  for (const [name, converter] of [
     ["the host's conversion", conversion],
     ["the portable conversion", portableConversion],
   ] as const) {
     test(`${name} keeps every byte, at any offset`, () => {
       fc.assert(
         fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(5), (bytes, offset) => {
-          const string = way.slice(bytes, 0, bytes.length);
+          const string = converter.slice(bytes, 0, bytes.length);
           assert.deepEqual(
             Array.from(string, (character) => character.charCodeAt(0)),
             Array.from(bytes),
           );
           const target = new Uint8Array(offset + bytes.length + 1).fill(7);
-          way.write(target, offset, string);
+          converter.write(target, offset, string);
           assert.deepEqual(target.subarray(offset, offset + bytes.length), bytes);
           assert.equal(target[offset + bytes.length], 7);
           if (offset > 0) assert.equal(target[offset - 1], 7);
         }),
       );
-      assert.equal(way.allocate(10).length, 10);
+      assert.equal(converter.allocate(10).length, 10);
     });
 
     test(`${name} takes values of megabytes`, () => {
       const bytes = new Uint8Array(3_000_001);
       for (let i = 0; i < bytes.length; i++) bytes[i] = (i * 7) & 0xff;
-      const string = way.slice(bytes, 0, bytes.length);
+      const string = converter.slice(bytes, 0, bytes.length);
       assert.equal(string.length, bytes.length);
       const target = new Uint8Array(bytes.length);
-      way.write(target, 0, string);
+      converter.write(target, 0, string);
       assert.equal(Buffer.compare(target, bytes), 0);
     });
   }

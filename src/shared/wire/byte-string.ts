@@ -47,7 +47,7 @@ export const portableConversion: ByteStringConversion = {
 };
 
 /** Below this length (bytes) a loop is quicker than the call into the host. Measured on Node 24. */
-const LOOP_BELOW = 12;
+const MIN_NATIVE_WRITE_LENGTH = 12;
 
 function hostConversion(host: HostBuffer): ByteStringConversion {
   const { latin1Slice, latin1Write } = host.prototype;
@@ -57,7 +57,7 @@ function hostConversion(host: HostBuffer): ByteStringConversion {
     },
     write(target, offset, string) {
       const length = string.length;
-      if (length < LOOP_BELOW) {
+      if (length < MIN_NATIVE_WRITE_LENGTH) {
         for (let i = 0; i < length; i++) target[offset + i] = string.charCodeAt(i);
       } else {
         latin1Write.call(target, string, offset, length);

@@ -39,12 +39,12 @@ suite("codec, beyond what the generated code can be compared with", () => {
   });
 
   test("of a comparison's union only what came last counts", () => {
-    const one = (targetUnion: generated.Compare["targetUnion"]): Uint8Array =>
+    const encodeCompare = (targetUnion: generated.Compare["targetUnion"]): Uint8Array =>
       toBinary(generated.CompareSchema, create(generated.CompareSchema, { target: 3, targetUnion }));
     const both = Buffer.concat([
-      one({ case: "version", value: 5n }),
-      one({ case: "lease", value: 9n }),
-      one({ case: "value", value: new Uint8Array([65]) }),
+      encodeCompare({ case: "version", value: 5n }),
+      encodeCompare({ case: "lease", value: 9n }),
+      encodeCompare({ case: "value", value: new Uint8Array([65]) }),
     ]);
     const txn = Buffer.concat([Uint8Array.of(0x0a, both.length), both]);
     const [compared] = codec.decodeTxnRequest(txn).compare;

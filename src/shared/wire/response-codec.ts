@@ -182,16 +182,19 @@ function readResponseOp(r: Reader, end: number, depth: number): ResponseOp {
     const tag = r.tag(end);
     switch (tag) {
       case 0x0a:
-        op = responseOp("range", readRangeResponse(r, r.lengthDelimited(end), earlier(op, "range")));
+        op = responseOp("range", readRangeResponse(r, r.lengthDelimited(end), previousOfType(op, "range")));
         break;
       case 0x12:
-        op = responseOp("put", readPutResponse(r, r.lengthDelimited(end), earlier(op, "put")));
+        op = responseOp("put", readPutResponse(r, r.lengthDelimited(end), previousOfType(op, "put")));
         break;
       case 0x1a:
-        op = responseOp("deleteRange", readDeleteRangeResponse(r, r.lengthDelimited(end), earlier(op, "deleteRange")));
+        op = responseOp(
+          "deleteRange",
+          readDeleteRangeResponse(r, r.lengthDelimited(end), previousOfType(op, "deleteRange")),
+        );
         break;
       case 0x22:
-        op = responseOp("txn", readTxnResponse(r, r.lengthDelimited(end), earlier(op, "txn"), depth + 1));
+        op = responseOp("txn", readTxnResponse(r, r.lengthDelimited(end), previousOfType(op, "txn"), depth + 1));
         break;
       default:
         r.skip(tag, end);
@@ -208,7 +211,10 @@ function responseOp<T extends ResponseOp["type"]>(type: T, response: Response<Re
 }
 
 /** The same oneof member read before, onto which the next one is merged. */
-function earlier<T extends ResponseOp["type"]>(op: ResponseOp | null, type: T): Response<ResultOf<T>> | undefined {
+function previousOfType<T extends ResponseOp["type"]>(
+  op: ResponseOp | null,
+  type: T,
+): Response<ResultOf<T>> | undefined {
   if (op === null || op.type !== type) return undefined;
   return { header: { ...NO_HEADER, revision: op.revision }, result: op.result as ResultOf<T> };
 }

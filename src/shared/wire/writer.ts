@@ -18,7 +18,7 @@ const CHUNK_SIZE = 128 * 1024;
  * Bytes. What usually comes in front of a large value: its key, numbers and a header. Memory beyond what a message needs
  * brings about collections of garbage, each of which looks at all keys.
  */
-const FRONT_BYTES = 4 * 1024;
+const HEADROOM_BYTES = 4 * 1024;
 const NO_CHUNK = new Uint8Array(0);
 
 const TWO_32 = 4294967296;
@@ -188,7 +188,7 @@ export class Writer {
   #grow(size: number): void {
     const written = this.#end - this.#position;
     if (written + size > this.#maxBytes) throw tooLarge(written + size, this.#maxBytes);
-    const capacity = Math.max(CHUNK_SIZE, Math.min(2 * written + size + FRONT_BYTES, this.#maxBytes));
+    const capacity = Math.max(CHUNK_SIZE, Math.min(2 * written + size + HEADROOM_BYTES, this.#maxBytes));
     const chunk = conversion.allocate(capacity);
     if (capacity > CHUNK_SIZE && this.#chunk.length <= CHUNK_SIZE) {
       this.#shared = this.#chunk;

@@ -6,13 +6,13 @@ import type { Effects } from "../../server/consensus/engine.ts";
 import type { DiskOperation } from "../virtual/disk-call.ts";
 
 /** What a log line or an effect must be for a mark. */
-interface LogMark {
+interface LogCounter {
   readonly name: string;
   readonly pattern: RegExp;
 }
 
 /** Marks made by log lines and notices, by what these say. */
-const logMarks: readonly LogMark[] = [
+const logCounters: readonly LogCounter[] = [
   { name: "election won", pattern: /won the election/ },
   { name: "leader deposed", pattern: /leader becomes a follower/ },
   { name: "leader that heard no quorum", pattern: /no response from a quorum/ },
@@ -35,10 +35,10 @@ const logMarks: readonly LogMark[] = [
 ];
 
 /** Marks made by effects. */
-const effectMarks = ["snapshot sent", "snapshot installed", "log truncated", "untrusted start"] as const;
+const effectCounters = ["snapshot sent", "snapshot installed", "log truncated", "untrusted start"] as const;
 
 /** Optimizations that only a busy member uses in production. The fixed seeds of the test suite must reach each one. */
-export const fastPathMarks = [
+export const fastPathCounters = [
   "segment reused",
   "direct write",
   "blocking direct write",
@@ -49,13 +49,13 @@ export const fastPathMarks = [
   "watch response paced",
 ] as const;
 
-export class Marks {
+export class Coverage {
   readonly #hits = new Map<string, number>();
   readonly #tracked: { readonly name: string; readonly count: () => number }[] = [];
 
   constructor() {
-    for (const { name } of logMarks) this.#hits.set(name, 0);
-    for (const name of [...effectMarks, ...fastPathMarks]) this.#hits.set(name, 0);
+    for (const { name } of logCounters) this.#hits.set(name, 0);
+    for (const name of [...effectCounters, ...fastPathCounters]) this.#hits.set(name, 0);
   }
 
   hit(name: string): void {
@@ -72,7 +72,7 @@ export class Marks {
   }
 
   log(message: string): void {
-    for (const { name, pattern } of logMarks) if (pattern.test(message)) this.hit(name);
+    for (const { name, pattern } of logCounters) if (pattern.test(message)) this.hit(name);
   }
 
   effects(effects: Effects): void {

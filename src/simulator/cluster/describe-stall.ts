@@ -3,11 +3,11 @@
 import type { WorldMember } from "./world/member.ts";
 import type { World } from "./world/world.ts";
 
-export function pendingReasons(world: World): string[] {
-  const { truth } = world.observer;
+export function describeStall(world: World): string[] {
+  const { truth: reference } = world.observer;
   const leader = world.leader?.name ?? "nobody";
   return [
-    `committed up to ${truth.index}, revision ${truth.keyspace.revision}; ${leader} leads`,
+    `committed up to ${reference.index}, revision ${reference.keyspace.revision}; ${leader} leads`,
     ...world.members.map((member) => `${member.name}: ${describe(member)}`),
   ];
 }

@@ -20,8 +20,8 @@ test("the same seed is the same run, byte for byte", async () => {
 });
 
 test("whether lines are kept changes nothing", async () => {
-  const bare = await runSeed({ seed: 7, durationMs: DURATION_MS });
-  const told = await runSeed({ seed: 7, durationMs: DURATION_MS, keepLines: 1_000 });
-  assert.equal(told.traceHash, bare.traceHash);
-  assert.ok(told.trace.length > 100);
+  const withoutLines = await runSeed({ seed: 7, durationMs: DURATION_MS });
+  const withLines = await runSeed({ seed: 7, durationMs: DURATION_MS, keepLines: 1_000 });
+  assert.equal(withLines.traceHash, withoutLines.traceHash);
+  assert.ok(withLines.trace.length > 100);
 });

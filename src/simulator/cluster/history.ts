@@ -21,7 +21,7 @@ import type {
 } from "../../shared/wire/kv.ts";
 
 /** A moment in the history: unique, and growing with time. */
-export interface Moment {
+export interface EventTime {
   readonly at: number;
   readonly order: number;
 }
@@ -64,30 +64,30 @@ export interface Call {
   /** 0 until it was there for the first time: one that is about to join has no id yet. */
   member: MemberId;
   /** Which life of the member's process took it, 0: none; a restarted one may have applied less. */
-  life: number;
+  incarnation: number;
   readonly request: ClientRequest;
-  readonly invoked: Moment;
+  readonly invoked: EventTime;
   /** Null while it is under way; a call still under way at the end counts as unknown. */
-  returned: Moment | null;
+  returned: EventTime | null;
   outcome: Outcome | null;
 }
 
 /** A message on a watch, as it came. */
 export type WatchMessage =
   /** `revision` is the header's, as in all of them. */
-  | { readonly type: "created"; readonly moment: Moment; readonly revision: number }
+  | { readonly type: "created"; readonly moment: EventTime; readonly revision: number }
   | {
       readonly type: "events";
-      readonly moment: Moment;
+      readonly moment: EventTime;
       readonly revision: number;
       /** More of the same revisions follow in the next message. */
       readonly fragment: boolean;
       readonly events: readonly WatchEvent[];
     }
-  | { readonly type: "progress"; readonly moment: Moment; readonly revision: number }
+  | { readonly type: "progress"; readonly moment: EventTime; readonly revision: number }
   | {
       readonly type: "canceled";
-      readonly moment: Moment;
+      readonly moment: EventTime;
       readonly revision: number;
       readonly compactRevision: number;
       readonly reason: string;
@@ -115,7 +115,7 @@ export interface GuardedWrite {
   readonly client: number;
   /** The create revision of the lock's key. */
   readonly fence: number;
-  readonly moment: Moment;
+  readonly moment: EventTime;
   readonly accepted: boolean;
 }
 
@@ -128,35 +128,35 @@ export interface History {
 }
 
 /** What one revision changed. */
-export interface TrueChange {
+export interface CommittedChange {
   readonly revision: number;
   /** In the order of their operations; with `prevKv` where there was a version before. */
   readonly events: readonly WatchEvent[];
   /** Position in the log. */
   readonly index: number;
   /** When a member first gave it out as committed. */
-  readonly committed: Moment;
+  readonly committed: EventTime;
   /** A lease that was revoked, by a client or because it expired; null: a client's write. */
   readonly revokedLease: LeaseId | null;
 }
 
-export interface TrueLease {
+export interface CommittedLease {
   readonly id: LeaseId;
   /** Seconds. */
   readonly ttl: number;
-  readonly granted: Moment;
+  readonly granted: EventTime;
   /** Null: alive at the end. */
-  readonly revoked: Moment | null;
+  readonly revoked: EventTime | null;
   /** The store's revision right after it was revoked. */
   readonly revokedRevision: number | null;
 }
 
 /** The cluster's one history, from the committed log applied by a replica of its own. */
-export interface Truth {
+export interface ReferenceHistory {
   /** `changes[i]` is revision i + 2: an empty store is at revision 1. */
-  readonly changes: readonly TrueChange[];
-  readonly leases: readonly TrueLease[];
-  readonly compactions: readonly { readonly revision: number; readonly committed: Moment }[];
+  readonly changes: readonly CommittedChange[];
+  readonly leases: readonly CommittedLease[];
+  readonly compactions: readonly { readonly revision: number; readonly committed: EventTime }[];
 }
 
 export interface Violation {
@@ -170,5 +170,5 @@ export interface HistoryChecker {
   readonly name: string;
   /** Where the property is defined. */
   readonly source: string;
-  check(history: History, truth: Truth): Violation | null;
+  check(history: History, reference: ReferenceHistory): Violation | null;
 }

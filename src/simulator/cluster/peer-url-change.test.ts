@@ -8,13 +8,13 @@ import type { WorldMember } from "./world/member.ts";
 import { World } from "./world/world.ts";
 
 /** As an operator moves a member: its URL is changed in the cluster, then it is stopped, and started with the new one. */
-async function move(world: World, member: WorldMember): Promise<void> {
+async function changePeerUrl(world: World, member: WorldMember): Promise<void> {
   const peerUrl = `http://${member.name}:2390`;
   const { leader } = world;
   const command = encodeCommand({ type: "memberUpdate", id: member.id, peerUrls: [peerUrl] });
-  let answer = "";
-  leader?.enter(() => leader.replica?.propose(command, ({ type }) => (answer = type)));
-  await until(world, () => answer === "done");
+  let resultType = "";
+  leader?.enter(() => leader.replica?.propose(command, ({ type }) => (resultType = type)));
+  await until(world, () => resultType === "done");
   member.supervised = false;
   member.terminate();
   await until(world, () => member.state === "down");
@@ -27,10 +27,10 @@ function isCaughtUp(world: World, member: WorldMember): boolean {
   return member.serving && member.replica?.status().engine.applied === world.observer.truth.index;
 }
 
-async function until(world: World, holds: () => boolean): Promise<void> {
-  const came = await world.timeline.run(20_000, () => world.violation !== null || holds());
+async function until(world: World, condition: () => boolean): Promise<void> {
+  const conditionMet = await world.timeline.run(20_000, () => world.violation !== null || condition());
   assert.equal(world.violation, null);
-  assert.ok(came, `not within 20 s:\n${world.trace.lines.slice(-30).join("\n")}`);
+  assert.ok(conditionMet, `not within 20 s:\n${world.trace.lines.slice(-30).join("\n")}`);
 }
 
 suite("members that moved", () => {
@@ -43,7 +43,7 @@ suite("members that moved", () => {
       await until(world, () => world.leader !== null && world.members.every((member) => isCaughtUp(world, member)));
       absent.die(false);
       await until(world, () => world.leader !== null && world.leader !== absent);
-      for (const member of [first, second]) await move(world, member);
+      for (const member of [first, second]) await changePeerUrl(world, member);
       absent.start();
       await until(world, () => absent.serving && isCaughtUp(world, absent));
       assert.deepEqual(

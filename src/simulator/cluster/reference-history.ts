@@ -8,20 +8,20 @@ import { decodeBatch } from "../../server/replica/batch.ts";
 import { type Command, decodeCommand } from "../../server/state-machine/command.ts";
 import { Keyspace } from "../../server/state-machine/keyspace.ts";
 import type { LeaseId, WatchEvent } from "../../shared/wire/kv.ts";
-import type { Moment, TrueChange, TrueLease, Truth } from "./history.ts";
+import type { CommittedChange, CommittedLease, EventTime, ReferenceHistory } from "./history.ts";
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
-export class TruthKeeper implements Truth {
-  readonly changes: TrueChange[] = [];
-  readonly leases: Mutable<TrueLease>[] = [];
-  readonly compactions: { readonly revision: number; readonly committed: Moment }[] = [];
+export class ReferenceHistoryRecorder implements ReferenceHistory {
+  readonly changes: CommittedChange[] = [];
+  readonly leases: Mutable<CommittedLease>[] = [];
+  readonly compactions: { readonly revision: number; readonly committed: EventTime }[] = [];
   readonly keyspace: Keyspace = new Keyspace();
   /** Who takes part, by the last committed change. */
   membership: Membership = emptyMembership;
   /** What the state looked like after each entry, by index - 1. */
   readonly #fingerprints: string[] = [];
-  readonly #living = new Map<LeaseId, Mutable<TrueLease>>();
+  readonly #activeLeases = new Map<LeaseId, Mutable<CommittedLease>>();
 
   /** Index of the last committed entry. */
   get index(): number {
@@ -34,7 +34,7 @@ export class TruthKeeper implements Truth {
   }
 
   /** Entries come once each, in order: who calls this has left out those that another member gave out before. */
-  committed(entry: Entry, moment: Moment): void {
+  applyCommitted(entry: Entry, moment: EventTime): void {
     if (entry.kind === EntryKind.membership) {
       const { context, membership } = decodeMembershipEntry(entry.data);
       this.membership = membership;
@@ -45,7 +45,7 @@ export class TruthKeeper implements Truth {
     this.#fingerprints.push(fingerprintOf(this.keyspace));
   }
 
-  #apply(bytes: Uint8Array, index: number, moment: Moment): void {
+  #apply(bytes: Uint8Array, index: number, moment: EventTime): void {
     const before = this.keyspace.revision;
     const result = this.keyspace.apply(bytes);
     if (result.type === "error") return;
@@ -60,7 +60,7 @@ export class TruthKeeper implements Truth {
         revokedLease,
       });
     }
-    this.#noteLease(command, moment);
+    this.#recordLease(command, moment);
     if (command.type === "compact") this.compactions.push({ revision: command.revision, committed: moment });
   }
 
@@ -77,14 +77,14 @@ export class TruthKeeper implements Truth {
     return events;
   }
 
-  #noteLease(command: Command, moment: Moment): void {
+  #recordLease(command: Command, moment: EventTime): void {
     if (command.type === "leaseGrant") {
       const lease = { id: command.id, ttl: command.ttl, granted: moment, revoked: null, revokedRevision: null };
       this.leases.push(lease);
-      this.#living.set(command.id, lease);
+      this.#activeLeases.set(command.id, lease);
     } else if (command.type === "leaseRevoke") {
-      const lease = this.#living.get(command.id);
-      this.#living.delete(command.id);
+      const lease = this.#activeLeases.get(command.id);
+      this.#activeLeases.delete(command.id);
       if (lease !== undefined) Object.assign(lease, { revoked: moment, revokedRevision: this.keyspace.revision });
     }
   }
@@ -103,11 +103,11 @@ export function describeEntry(entry: Entry): string {
     const { voters, learners } = decodeMembershipEntry(entry.data).membership;
     return `${voters.length} voters, ${learners.length} learners`;
   }
-  const { name, commands } = decodeBatch(entry.data);
+  const { batchId, commands } = decodeBatch(entry.data);
   const texts = commands.map((bytes) => {
     const command = decodeCommand(bytes);
     if ("request" in command && "key" in command.request) return `${command.type} ${command.request.key}`;
     return "id" in command ? `${command.type} ${command.id}` : command.type;
   });
-  return `${texts.join(", ")} (from ${name.proposer.toString(16)})`;
+  return `${texts.join(", ")} (from ${batchId.proposer.toString(16)})`;
 }

@@ -8,7 +8,7 @@ import { Nemesis } from "./faults/nemesis.ts";
 import { Liveness } from "./liveness.ts";
 import { drawPlan, type PlanOptions } from "./plan/draw.ts";
 import type { Plan } from "./plan/plan.ts";
-import { RecipeLife } from "./recipes/run.ts";
+import { RecipeRun } from "./recipes/run.ts";
 import { settle } from "./settle.ts";
 import { World } from "./world/world.ts";
 
@@ -45,7 +45,7 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
   const world = new World({ plan, keepLines, settle });
   const workload = new Workload(world);
   const nemesis = new Nemesis(world);
-  const recipes = plan.recipes === null ? null : new RecipeLife(world, plan.recipes);
+  const recipes = plan.recipes === null ? null : new RecipeRun(world, plan.recipes);
   try {
     workload.start();
     nemesis.start();
@@ -58,10 +58,10 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
       nemesis.heal();
       await recipes?.loseCoordinators();
     }
-    if (world.violation === null) await new Liveness(world, nemesis, workload).run(() => recipes?.comeToRest());
-    if (world.violation === null) recipes?.judge();
+    if (world.violation === null) await new Liveness(world, nemesis, workload).run(() => recipes?.checkLiveness());
+    if (world.violation === null) recipes?.checkHistories();
     // Recipes write by themselves, which plain checkers would call made up.
-    if (world.violation === null && recipes === null) judge(world);
+    if (world.violation === null && recipes === null) checkHistory(world);
   } catch (error) {
     world.violated("no exception", isError(error) ? (error.stack ?? error.message) : String(error));
   }
@@ -78,16 +78,16 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
     calls: calls.length,
     answered: calls.filter(({ outcome }) => outcome?.type === "answered").length,
     entries: observer.truth.index,
-    faults: new Map([...nemesis.begun, ...(recipes?.nemesis.begun ?? [])]),
+    faults: new Map([...nemesis.injected, ...(recipes?.nemesis.injected ?? [])]),
     marks: observer.marks.counts,
   };
 }
 
 /** What clients saw, against what happened. */
-function judge(world: World): void {
-  const { recorder, truth } = world.observer;
+function checkHistory(world: World): void {
+  const { recorder, truth: reference } = world.observer;
   for (const checker of historyCheckers) {
-    const violation = checker.check(recorder, truth);
+    const violation = checker.check(recorder, reference);
     if (violation !== null) return world.violated(violation.property, violation.message);
   }
 }

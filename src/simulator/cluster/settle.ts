@@ -4,7 +4,7 @@
  */
 
 /** Now and then the host's event loop gets its turn: it reports rejections that nobody handles, and messages of threads. */
-const TURN_EVERY = 1_024;
+const YIELD_EVERY = 1_024;
 
 let calls = 0;
 
@@ -12,7 +12,7 @@ export function settle(): Promise<void> {
   calls++;
   return new Promise((resolve) => {
     // Node calls this when no promise has anything left to do; a third of the cost of a turn of the event loop.
-    if (calls % TURN_EVERY === 0) setImmediate(resolve);
+    if (calls % YIELD_EVERY === 0) setImmediate(resolve);
     else process.nextTick(resolve);
   });
 }

@@ -5,7 +5,7 @@
 import { drawPlan, faultCount } from "./plan/draw.ts";
 import { runSeed, type SeedOptions, type SeedResult } from "./run-seed.ts";
 
-export interface Shrunk {
+export interface ShrinkResult {
   /** What replays it: the seed with the faults that are needed. */
   readonly options: SeedOptions;
   readonly result: SeedResult;
@@ -15,24 +15,28 @@ export interface Shrunk {
 }
 
 /** @param spent asked before each run: true ends it with the smallest found so far */
-export async function shrink(failed: SeedResult, given: SeedOptions, spent: () => boolean): Promise<Shrunk> {
+export async function shrink(
+  failed: SeedResult,
+  options: SeedOptions,
+  shouldStop: () => boolean,
+): Promise<ShrinkResult> {
   const property = failed.failure?.property;
-  const { keep, ...drawn } = given;
-  let kept = [...(keep ?? Array.from({ length: faultCount(drawPlan(given.seed, drawn)) }, (_, at) => at))];
+  const { keep, ...planOptions } = options;
+  let kept = [...(keep ?? Array.from({ length: faultCount(drawPlan(options.seed, planOptions)) }, (_, at) => at))];
   const before = kept.length;
   let best = failed;
   let runs = 0;
   const fails = async (keep: readonly number[]): Promise<boolean> => {
     runs++;
-    const result = await runSeed({ ...given, keep });
+    const result = await runSeed({ ...options, keep });
     if (result.failure?.property !== property) return false;
     best = result;
     return true;
   };
-  for (let parts = 2; kept.length > 0 && !spent(); ) {
+  for (let parts = 2; kept.length > 0 && !shouldStop(); ) {
     const size = Math.ceil(kept.length / parts);
     let smaller = false;
-    for (let from = 0; from < kept.length && !spent(); from += size) {
+    for (let from = 0; from < kept.length && !shouldStop(); from += size) {
       const without = kept.toSpliced(from, size);
       if (!(await fails(without))) continue;
       kept = without;
@@ -43,5 +47,5 @@ export async function shrink(failed: SeedResult, given: SeedOptions, spent: () =
     else if (size === 1) break;
     else parts = Math.min(kept.length, 2 * parts);
   }
-  return { options: { ...given, keep: kept }, result: best, faults: before, runs };
+  return { options: { ...options, keep: kept }, result: best, faults: before, runs };
 }

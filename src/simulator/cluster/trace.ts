@@ -34,12 +34,12 @@ export class Trace {
   }
 
   /** Something happened to `who`. */
-  note(who: string, what: string): void {
+  note(actor: string, message: string): void {
     this.#length++;
     this.#absorbNumber(this.#now() * 1_000);
-    for (let at = 0; at < who.length; at++) this.#absorb(who.charCodeAt(at));
-    for (let at = 0; at < what.length; at++) this.#absorb(what.charCodeAt(at));
-    if (this.#keep > 0) this.#line(who, what);
+    for (let at = 0; at < actor.length; at++) this.#absorb(actor.charCodeAt(at));
+    for (let at = 0; at < message.length; at++) this.#absorb(message.charCodeAt(at));
+    if (this.#keep > 0) this.#addLine(actor, message);
   }
 
   /** Bytes went somewhere. */
@@ -50,12 +50,12 @@ export class Trace {
   }
 
   /** A line that explains what is in the hash in another form: it does not count, so that the hash is always the same. */
-  say(who: string, what: () => string): void {
-    if (this.#keep > 0) this.#line(who, what());
+  annotate(actor: string, message: () => string): void {
+    if (this.#keep > 0) this.#addLine(actor, message());
   }
 
-  #line(who: string, what: string): void {
-    this.lines.push(`${this.#now().toFixed(3).padStart(11)}  ${who.padEnd(8)} ${what}`);
+  #addLine(actor: string, message: string): void {
+    this.lines.push(`${this.#now().toFixed(3).padStart(11)}  ${actor.padEnd(8)} ${message}`);
     if (this.lines.length > 2 * this.#keep) this.lines.splice(0, this.lines.length - this.#keep);
   }
 

@@ -20,10 +20,10 @@ export interface TestClusterOptions {
   readonly logger?: Logger;
 }
 
-const MOST_MEMBERS = 9;
+const MAX_MEMBERS = 9;
 
 const TEST_CLUSTER: Spec<TestClusterOptions> = {
-  members: is.integer(1, MOST_MEMBERS),
+  members: is.integer(1, MAX_MEMBERS),
   clock: is.oneOf("free", "manual"),
   engine: is.oneOf(...engines.keys()),
   seed: is.safeInteger,
@@ -31,7 +31,7 @@ const TEST_CLUSTER: Spec<TestClusterOptions> = {
 };
 
 /** @throws QuorateError `INVALID_ARGUMENT` naming the option that cannot be used */
-export function settled(options: TestClusterOptions): Required<TestClusterOptions> {
+export function resolveOptions(options: TestClusterOptions): Required<TestClusterOptions> {
   options = checkOptions("testCluster", options, TEST_CLUSTER);
   const { members = 3, clock = "free", engine = "raft", seed = 1, logger = nullLogger } = options;
   return { members, clock, engine, seed, logger };

@@ -5,31 +5,31 @@ import type { Quorate } from "../../client/api/quorate.ts";
 import { testCluster } from "./index.ts";
 
 /** A user's program: works as long as it holds the lock, and says how it ended. */
-async function worker(q: Quorate, did: string[]): Promise<void> {
+async function worker(q: Quorate, events: string[]): Promise<void> {
   const lock = await q.lock("job").acquire();
-  did.push("works");
+  events.push("works");
   await new Promise<void>((resolve) => lock.signal.addEventListener("abort", () => resolve(), { once: true }));
-  did.push(`stops: ${lock.signal.reason.code}`);
+  events.push(`stops: ${lock.signal.reason.code}`);
 }
 
 suite("a test cluster", () => {
   test("a program that loses its lock is told, and stops its work, before another gets it", async () => {
     await using cluster = await testCluster();
     const [one, other] = [await cluster.connect(), await cluster.connect()];
-    const did: string[] = [];
+    const events: string[] = [];
     const lock = await one.lock("job").acquire();
-    lock.signal.addEventListener("abort", () => did.push(`one stops: ${lock.signal.reason.code}`));
+    lock.signal.addEventListener("abort", () => events.push(`one stops: ${lock.signal.reason.code}`));
     const next = other
       .lock("job")
       .acquire()
       .then((won) => {
-        did.push("other works");
+        events.push("other works");
         return won;
       });
     await cluster.expire(lock);
     assert.ok(lock.signal.aborted);
     assert.ok((await next).fence > lock.fence);
-    assert.deepEqual(did, ["one stops: SESSION_LOST", "other works"]);
+    assert.deepEqual(events, ["one stops: SESSION_LOST", "other works"]);
     await assert.rejects(one.guard(lock).put("result", "of one"), { code: "SESSION_LOST" });
     // It may have another one.
     await (await next).release();
@@ -39,10 +39,10 @@ suite("a test cluster", () => {
   test("a lease of an hour ends at once, with the time that a test gives", async () => {
     await using cluster = await testCluster({ members: 1, clock: "manual" });
     const [dead, other] = [await cluster.connect({ sessionTtlMs: 60_000 }), await cluster.connect()];
-    const did: string[] = [];
-    void worker(dead, did);
+    const events: string[] = [];
+    void worker(dead, events);
     await cluster.advance(1_000);
-    assert.deepEqual(did, ["works"]);
+    assert.deepEqual(events, ["works"]);
     assert.equal(await cluster.play(other.lock("job").tryAcquire()), null);
     cluster.program(dead).kill();
     await cluster.advance(59_000);
@@ -81,14 +81,14 @@ suite("a test cluster", () => {
   test("a program that is cut off loses its lock by its own clock", async () => {
     await using cluster = await testCluster({ clock: "manual" });
     const q = await cluster.connect({ sessionTtlMs: 5_000 });
-    const did: string[] = [];
-    void worker(q, did);
+    const events: string[] = [];
+    void worker(q, events);
     await cluster.advance(500);
     cluster.partition([q], cluster.members);
     await cluster.advance(4_000);
-    assert.deepEqual(did, ["works"]);
+    assert.deepEqual(events, ["works"]);
     await cluster.advance(1_000);
-    assert.deepEqual(did, ["works", "stops: SESSION_LOST"]);
+    assert.deepEqual(events, ["works", "stops: SESSION_LOST"]);
     cluster.heal();
     assert.ok((await cluster.play(q.lock("job").acquire())).held);
   });

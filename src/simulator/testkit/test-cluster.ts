@@ -19,12 +19,12 @@ import { type EngineKind, engines } from "../../server/consensus/engines.ts";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { checkOptions, rule, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { Program } from "../cluster/client-processes/client-process.ts";
+import { ClientProcess } from "../cluster/client-processes/client-process.ts";
 import { WorldMember } from "../cluster/world/member.ts";
 import { VirtualMachine } from "../virtual/machine.ts";
 import { VirtualNetwork } from "../virtual/network.ts";
 import { streamFrom } from "../virtual/random.ts";
-import { invalid, settled, type TestClusterOptions } from "./options.ts";
+import { invalid, resolveOptions, type TestClusterOptions } from "./options.ts";
 import { TestMember } from "./test-member.ts";
 import { TestProgram } from "./test-program.ts";
 import { TestTime } from "./test-time.ts";
@@ -52,7 +52,7 @@ const CLIENT_PORT = 2379;
 const DEFAULT_SESSION_MS = 10_000;
 const KEEPALIVE = { timeMs: 10_000, timeoutMs: 5_000 };
 /** What a lease may take beyond its time to live: an election, and a full time of grace under a new leader. */
-const LEASE_LIVES = 3;
+const EXPIRY_TTLS = 3;
 
 /**
  * Starts an in-memory cluster. Resolves when it has a leader and every member serves requests.
@@ -73,7 +73,7 @@ const LEASE_LIVES = 3;
  * ```
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  const cluster = new TestCluster(settled(options));
+  const cluster = new TestCluster(resolveOptions(options));
   await cluster.ready();
   return cluster;
 }
@@ -86,9 +86,9 @@ export class TestCluster implements AsyncDisposable {
   readonly #network: VirtualNetwork;
   readonly #logger: Logger;
   readonly #worldMembers: readonly WorldMember[];
-  readonly #programs = new Map<Quorate, Program>();
+  readonly #clients = new Map<Quorate, ClientProcess>();
   #isClosed = false;
-  #broken: Error | null = null;
+  #violation: Error | null = null;
 
   /** @internal `testCluster` makes them. */
   constructor({ members, clock, engine, seed, logger }: Required<TestClusterOptions>) {
@@ -99,14 +99,17 @@ export class TestCluster implements AsyncDisposable {
     const kind = engines.get(engine);
     if (kind === undefined) throw invalid(`unknown engine ${engine}`);
     this.#worldMembers = Array.from({ length: members }, (_, slot) => this.#makeMember(slot, members, kind));
-    const home = { until: (what: string, holds: () => boolean) => this.#surely(what, holds) };
-    this.members = this.#worldMembers.map((member) => new TestMember(member, home));
+    const waiter = { until: (description: string, condition: () => boolean) => this.#waitFor(description, condition) };
+    this.members = this.#worldMembers.map((member) => new TestMember(member, waiter));
   }
 
   /** @internal Starts all. */
   async ready(): Promise<void> {
     for (const member of this.#worldMembers) member.start();
-    await this.#surely("all members to become ready", () => this.members.every(({ up }) => up) && this.leader !== null);
+    await this.#waitFor(
+      "all members to become ready",
+      () => this.members.every(({ up }) => up) && this.leader !== null,
+    );
     this.#time.start();
   }
 
@@ -144,27 +147,27 @@ export class TestCluster implements AsyncDisposable {
    */
   async connect(options: TestConnectOptions = {}): Promise<Quorate> {
     const { sessionTtlMs = DEFAULT_SESSION_MS, ...limits } = checkOptions("cluster.connect", options, CONNECT);
-    if (this.#isClosed) throw closed();
-    const machine = this.#machine(`p${this.#programs.size + 1}`);
+    if (this.#isClosed) throw closedError();
+    const machine = this.#machine(`p${this.#clients.size + 1}`);
     const hosts = this.#worldMembers.map(({ machine: { host } }) => host);
     const logger = this.#logger;
-    const program = new Program({ machine, hosts, limits, keepalive: KEEPALIVE, sessionTtlMs, logger });
+    const program = new ClientProcess({ machine, hosts, limits, keepalive: KEEPALIVE, sessionTtlMs, logger });
     const { quorate } = program.start();
-    this.#programs.set(quorate, program);
+    this.#clients.set(quorate, program);
     this.#adaptClose(quorate, program);
     return quorate;
   }
 
   /** Returns a client's simulated process, to pause it, kill it or change its clock rate. */
   program(quorate: Quorate): TestProgram {
-    return new TestProgram(this.#programOf(quorate));
+    return new TestProgram(this.#clientOf(quorate));
   }
 
   /** Advances virtual time by `ms` milliseconds, without waiting in real time. */
   async advance(ms: number): Promise<void> {
     ms = is.duration(ms, "cluster.advance", "ms");
     await this.#time.advance(ms);
-    this.#check();
+    this.#throwIfViolated();
   }
 
   /**
@@ -176,13 +179,13 @@ export class TestCluster implements AsyncDisposable {
   async play<T>(promise: Promise<T>): Promise<T> {
     void is.objectWith("a promise", "then")(promise, "cluster.play", "promise");
     let isSettled = false;
-    const note = (): void => {
+    const markSettled = (): void => {
       isSettled = true;
     };
-    promise.then(note, note);
-    const came = await this.#time.until(() => isSettled, 60 * BOUND_MS);
-    this.#check();
-    if (!came) throw late("the promise passed to play() did not settle", 60 * BOUND_MS);
+    promise.then(markSettled, markSettled);
+    const isMet = await this.#time.until(() => isSettled, 60 * BOUND_MS);
+    this.#throwIfViolated();
+    if (!isMet) throw timeoutError("the promise passed to play() did not settle", 60 * BOUND_MS);
     return await promise;
   }
 
@@ -226,14 +229,14 @@ export class TestCluster implements AsyncDisposable {
   async expire(held: Session | Hold | MultiHold): Promise<void> {
     is.objectWith("a session, or a lock that is held", "assertHeld")(held, "cluster.expire", "held");
     const session = sessionOf(held);
-    const program = [...this.#programs].find(([{ store }]) => store === session.store)?.[1];
+    const program = [...this.#clients].find(([{ store }]) => store === session.store)?.[1];
     if (program === undefined)
       throw invalid("the session or lock belongs to another cluster: pass one from a client of this cluster");
     const members = this.#worldMembers.map(({ machine: { host } }) => host);
     for (const host of members) this.#block(program.machine.host, host);
     try {
       const isGone = (): boolean => !session.check() && !this.#hasLease(session.id);
-      await this.#surely("the lease to expire", isGone, BOUND_MS + LEASE_LIVES * session.ttlMs);
+      await this.#waitFor("the lease to expire", isGone, BOUND_MS + EXPIRY_TTLS * session.ttlMs);
     } finally {
       for (const host of members) this.#unblock(program.machine.host, host);
     }
@@ -242,7 +245,7 @@ export class TestCluster implements AsyncDisposable {
   /** Stops all members and clients immediately. In-flight calls are rejected. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const [quorate, program] of this.#programs) {
+    for (const [quorate, program] of this.#clients) {
       await quorate.store.close();
       program.kill();
     }
@@ -251,7 +254,7 @@ export class TestCluster implements AsyncDisposable {
       member.die(false);
     }
     this.#time.close();
-    this.#check();
+    this.#throwIfViolated();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -287,29 +290,29 @@ export class TestCluster implements AsyncDisposable {
       tuning: {},
       later: (delayMs, run) => void this.#time.timeline.at(this.#time.now + delayMs, run),
       events: {
-        note: (member, what) => this.#logger.debug({ member: member.name }, what),
+        markSettled: (member, description) => this.#logger.debug({ member: member.name }, description),
         violated: (_member, property, message) => {
-          this.#broken ??= new Error(
+          this.#violation ??= new Error(
             `a member violated a safety property, please report this bug: ${property}: ${message}`,
           );
         },
-        toldRemoved: () => undefined,
+        exitedAsRemoved: () => undefined,
         logger: () => this.#logger,
       },
     });
   }
 
   #hosts(): string[] {
-    const programs = [...this.#programs.values()];
+    const programs = [...this.#clients.values()];
     return [...this.#worldMembers, ...programs].map(({ machine: { host } }) => host);
   }
 
   #hostOf(party: Party): string {
-    return party instanceof Quorate ? this.#programOf(party).machine.host : party.name;
+    return party instanceof Quorate ? this.#clientOf(party).machine.host : party.name;
   }
 
-  #programOf(quorate: Quorate): Program {
-    const program = this.#programs.get(quorate);
+  #clientOf(quorate: Quorate): ClientProcess {
+    const program = this.#clients.get(quorate);
     if (program === undefined)
       throw invalid("the client does not belong to this cluster: pass one returned by cluster.connect()");
     return program;
@@ -335,10 +338,10 @@ export class TestCluster implements AsyncDisposable {
    * At the end of an `await using` block a program takes its leave of the cluster. One that is dead or
    * stands still can't, and would be waited for without end; and nobody can play that time where it stands still.
    */
-  #adaptClose(quorate: Quorate, program: Program): void {
+  #adaptClose(quorate: Quorate, program: ClientProcess): void {
     const close = quorate.close.bind(quorate);
     quorate.close = async (options) => {
-      if (program.life === null || program.life.process.paused) return await quorate.store.close();
+      if (program.incarnation === null || program.incarnation.process.paused) return await quorate.store.close();
       if (this.#time.mode === "free") return await close(options);
       let isClosed = false;
       const closing = close(options).finally(() => {
@@ -349,14 +352,14 @@ export class TestCluster implements AsyncDisposable {
     };
   }
 
-  async #surely(what: string, holds: () => boolean, boundMs: number = BOUND_MS): Promise<void> {
-    const came = await this.#time.until(() => holds() || this.#broken !== null, boundMs);
-    this.#check();
-    if (!came) throw late(`expected ${what}`, boundMs);
+  async #waitFor(description: string, condition: () => boolean, boundMs: number = BOUND_MS): Promise<void> {
+    const isMet = await this.#time.until(() => condition() || this.#violation !== null, boundMs);
+    this.#throwIfViolated();
+    if (!isMet) throw timeoutError(`expected ${description}`, boundMs);
   }
 
-  #check(): void {
-    if (this.#broken !== null) throw this.#broken;
+  #throwIfViolated(): void {
+    if (this.#violation !== null) throw this.#violation;
   }
 }
 
@@ -369,7 +372,7 @@ function sessionOf(held: Session | Hold | MultiHold): Session {
   return "session" in held ? held.session : held;
 }
 
-function closed(): QuorateError {
+function closedError(): QuorateError {
   return new QuorateError(
     "CLOSED",
     GrpcStatus.cancelled,
@@ -377,10 +380,10 @@ function closed(): QuorateError {
   );
 }
 
-function late(what: string, ms: number): QuorateError {
+function timeoutError(description: string, ms: number): QuorateError {
   return new QuorateError(
     "TIMEOUT",
     GrpcStatus.deadlineExceeded,
-    `${what} within ${ms} ms of virtual time: is a majority of the members up and connected?`,
+    `${description} within ${ms} ms of virtual time: is a majority of the members up and connected?`,
   );
 }

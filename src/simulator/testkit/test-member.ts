@@ -1,9 +1,9 @@
 import type { WorldMember } from "../cluster/world/member.ts";
 
 /** What a member needs of its cluster. */
-export interface MemberHome {
+export interface ClusterWaiter {
   /** Lets time pass until something holds. @throws Error naming what did not come */
-  until(what: string, holds: () => boolean): Promise<void>;
+  until(description: string, condition: () => boolean): Promise<void>;
 }
 
 /**
@@ -19,12 +19,12 @@ export interface MemberHome {
  */
 export class TestMember {
   readonly #member: WorldMember;
-  readonly #home: MemberHome;
+  readonly #waiter: ClusterWaiter;
 
   /** @internal Clusters make their members. */
-  constructor(member: WorldMember, home: MemberHome) {
+  constructor(member: WorldMember, waiter: ClusterWaiter) {
     this.#member = member;
-    this.#home = home;
+    this.#waiter = waiter;
   }
 
   /** The member's name: `m0`, `m1`, … */
@@ -64,7 +64,7 @@ export class TestMember {
     if (this.#member.up) this.crash();
     this.#member.supervised = true;
     this.#member.start();
-    await this.#home.until(`${this.name} to become ready`, () => this.#member.serving);
+    await this.#waiter.until(`${this.name} to become ready`, () => this.#member.serving);
   }
 
   /** Pauses the process, like SIGSTOP. Incoming messages are delivered after `resume`. */

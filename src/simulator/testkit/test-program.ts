@@ -1,15 +1,15 @@
 import * as is from "../../shared/arguments/rules.ts";
-import type { Program } from "../cluster/client-processes/client-process.ts";
+import type { ClientProcess } from "../cluster/client-processes/client-process.ts";
 
 /**
  * The simulated process of a test cluster's client, on its own machine. Pausing or killing it affects the library's
  * timers and connections; the test's own code keeps running.
  */
 export class TestProgram {
-  readonly #program: Program;
+  readonly #program: ClientProcess;
 
   /** @internal Clusters make their programs. */
-  constructor(program: Program) {
+  constructor(program: ClientProcess) {
     this.#program = program;
   }
 
@@ -23,12 +23,12 @@ export class TestProgram {
    * lease expires meanwhile, `signal` and `held` report the loss as soon as the client resumes.
    */
   pause(): void {
-    this.#program.life?.process.pause();
+    this.#program.incarnation?.process.pause();
   }
 
   /** Resumes a paused client. */
   resume(): void {
-    this.#program.life?.process.resume();
+    this.#program.incarnation?.process.resume();
   }
 
   /** Kills the client, like `kill -9`. Its calls get no response, and its locks are released when its lease expires. */

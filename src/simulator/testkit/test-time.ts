@@ -19,9 +19,9 @@ const host = { setImmediate, setTimeout, clearTimeout, now: () => performance.no
 /** Between two looks at real time, ms. */
 const TICK_MS = 1;
 /** The most that passes in one of them, ms. */
-const MOST_TICK_MS = 50;
+const MAX_TICK_MS = 50;
 /** Time passes in pieces, between which others who wait for it have their turn, ms. */
-const PIECE_MS = 100;
+const SLICE_MS = 100;
 
 export class TestTime {
   readonly timeline: Timeline = new Timeline(() => new Promise((resolve) => host.setImmediate(resolve)));
@@ -51,12 +51,12 @@ export class TestTime {
   }
 
   /** Lets time pass until something holds, at most so much of it. Resolves to whether it does. */
-  async until(holds: () => boolean, mostMs: number): Promise<boolean> {
-    const end = this.now + mostMs;
-    while (!holds() && this.now < end && !this.#closed) {
-      await this.#alone(() => this.timeline.run(Math.min(PIECE_MS, Math.max(0, end - this.now)), holds));
+  async until(condition: () => boolean, maxMs: number): Promise<boolean> {
+    const end = this.now + maxMs;
+    while (!condition() && this.now < end && !this.#closed) {
+      await this.#runExclusive(() => this.timeline.run(Math.min(SLICE_MS, Math.max(0, end - this.now)), condition));
     }
-    return holds();
+    return condition();
   }
 
   close(): void {
@@ -67,15 +67,15 @@ export class TestTime {
   #followFrom(before: number): void {
     this.#tick = host.setTimeout(() => {
       const now = host.now();
-      const passed = Math.min(now - before, MOST_TICK_MS);
-      void this.#alone(() => this.timeline.run(passed)).then(() => {
+      const passed = Math.min(now - before, MAX_TICK_MS);
+      void this.#runExclusive(() => this.timeline.run(passed)).then(() => {
         if (!this.#closed) this.#followFrom(now);
       });
     }, TICK_MS);
   }
 
   /** The timeline goes on for one at a time. */
-  #alone<T>(run: () => Promise<T>): Promise<T> {
+  #runExclusive<T>(run: () => Promise<T>): Promise<T> {
     const result = this.#last.then(run);
     this.#last = result.catch(() => undefined);
     return result;

@@ -30,27 +30,27 @@ test("a timer fires when its clock shows what it was asked for, whatever the clo
       const { clock, rate } = clockOn(timeline);
       let before = clock.now();
       let waiting = 0;
-      const look = (): void => {
+      const assertMonotonic = (): void => {
         assert.ok(clock.now() >= before, `the clock went back from ${before} to ${clock.now()}`);
         before = clock.now();
       };
       for (const { does, by, at } of steps) {
         timeline.at(begins + at, () => {
-          look();
+          assertMonotonic();
           if (does === "rate") rate.rate = by;
           else if (does === "jump") clock.jump(by);
           else {
             const due = clock.now() + by;
             waiting++;
             clock.after(by, () => {
-              look();
+              assertMonotonic();
               waiting--;
               assert.ok(clock.now() >= due, `fired at ${clock.now()}, asked for ${due}`);
               const leaps = steps.some((step) => step.does === "jump");
               if (!leaps) assert.ok(clock.now() - due < 1e-5, `fired at ${clock.now()}, asked for ${due}`);
             });
           }
-          look();
+          assertMonotonic();
         });
       }
       await timeline.run(200_000);

@@ -21,7 +21,7 @@ export class ClockRate {
   readonly #timeline: Timeline;
   #rate = 1;
   /** What it showed at `#since` (true time), and that it never shows less than. */
-  #shown = 0;
+  #baseReading = 0;
   #since: number;
 
   constructor(timeline: Timeline) {
@@ -31,8 +31,8 @@ export class ClockRate {
 
   /** Milliseconds that it shows; never less than before. */
   now(): number {
-    const shown = this.#shown + (this.#timeline.now - this.#since) * this.#rate;
-    return Math.floor(shown * STEPS_PER_MS) / STEPS_PER_MS;
+    const reading = this.#baseReading + (this.#timeline.now - this.#since) * this.#rate;
+    return Math.floor(reading * STEPS_PER_MS) / STEPS_PER_MS;
   }
 
   /** Milliseconds it counts in a true one; 1 unless set. */
@@ -42,34 +42,34 @@ export class ClockRate {
 
   set rate(rate: number) {
     assert(rate > 0 && Number.isFinite(rate), `a clock cannot run at a rate of ${rate}: give a number above 0`);
-    this.#restart(this.now());
+    this.#rebase(this.now());
     this.#rate = rate;
-    this.#moveTimers();
+    this.#rescheduleTimers();
   }
 
   /** Leaps forward, as that of a virtual machine which was asleep. Timers that became due fire at once. */
   jump(ms: number): void {
     assert(ms >= 0 && Number.isFinite(ms), `a clock cannot jump by ${ms} ms: it never goes back`);
-    this.#restart(this.now() + roundedUp(ms));
-    this.#moveTimers();
+    this.#rebase(this.now() + roundUp(ms));
+    this.#rescheduleTimers();
   }
 
   /** The true time at which it shows `shown`, as near as numbers allow. */
-  trueTimeOf(shown: number): number {
-    return this.#since + (shown - this.#shown) / this.#rate;
+  trueTimeOf(reading: number): number {
+    return this.#since + (reading - this.#baseReading) / this.#rate;
   }
 
   /** A timer for that time fires: it shows it, whatever a division rounded. */
-  reach(shown: number): void {
-    if (this.now() < shown) this.#restart(shown);
+  advanceTo(reading: number): void {
+    if (this.now() < reading) this.#rebase(reading);
   }
 
-  #restart(shown: number): void {
-    this.#shown = shown;
+  #rebase(reading: number): void {
+    this.#baseReading = reading;
     this.#since = this.#timeline.now;
   }
 
-  #moveTimers(): void {
+  #rescheduleTimers(): void {
     this.#timeline.reschedule((action) =>
       action instanceof Timer && action.rate === this ? this.trueTimeOf(action.due) : null,
     );
@@ -81,17 +81,17 @@ export class VirtualClock implements Clock {
   readonly #timeline: Timeline;
   readonly #rate: ClockRate;
   readonly #process: VirtualProcess;
-  readonly #bornAt: number;
+  readonly #startedAt: number;
 
   constructor(timeline: Timeline, rate: ClockRate, process: VirtualProcess) {
     this.#timeline = timeline;
     this.#rate = rate;
     this.#process = process;
-    this.#bornAt = rate.now();
+    this.#startedAt = rate.now();
   }
 
   now(): number {
-    return this.#rate.now() - this.#bornAt;
+    return this.#rate.now() - this.#startedAt;
   }
 
   wallClock(): number {
@@ -100,7 +100,7 @@ export class VirtualClock implements Clock {
 
   after(delayMs: number, run: () => void): Scheduled {
     const rate = this.#rate;
-    const due = rate.now() + roundedUp(Math.max(0, delayMs));
+    const due = rate.now() + roundUp(Math.max(0, delayMs));
     const timer = new Timer(rate, this.#process, due, run);
     timer.entry = this.#timeline.schedule(rate.trueTimeOf(due), timer);
     return timer;
@@ -137,8 +137,8 @@ class Timer implements Action, Scheduled {
   }
 
   fire(): void {
-    this.rate.reach(this.due);
-    if (this.#process.listening) this.#call();
+    this.rate.advanceTo(this.due);
+    if (this.#process.isRunnable) this.#call();
     else this.#process.enter(() => this.#call());
   }
 
@@ -155,6 +155,6 @@ class Timer implements Action, Scheduled {
   }
 }
 
-function roundedUp(ms: number): number {
+function roundUp(ms: number): number {
   return Math.ceil(ms * STEPS_PER_MS) / STEPS_PER_MS;
 }

@@ -5,9 +5,9 @@ import type { VirtualProcess } from "./process.ts";
 import type { Action } from "./timeline.ts";
 
 /** The most that one call of a data handler gets of what was waiting. */
-const READ_BYTES = 64 * 1024;
+const MAX_READ_BYTES = 64 * 1024;
 
-const PROBLEMS = {
+const ERROR_MESSAGES = {
   ECONNRESET: "the connection was reset",
   ETIMEDOUT: "the connection timed out: bytes were not acknowledged for too long",
 };
@@ -18,7 +18,7 @@ export interface ConnectionHost {
   /** Whether it has power. */
   readonly up: boolean;
   /** The end is closed. */
-  forget(connection: VirtualConnection): void;
+  remove(connection: VirtualConnection): void;
 }
 
 export interface ConnectionEndOptions {
@@ -46,14 +46,14 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   #unread: Uint8Array[] = [];
   #paused = false;
   /** A reading of `#unread` is under way. */
-  #reading = false;
+  #isReadScheduled = false;
   /** The other end closed, behind `#unread`. */
   #ended = false;
   #closed = false;
   #reason: Error | null = null;
-  #told = false;
+  #isCloseReported = false;
   /** Something on the way has forgotten it. */
-  #isForgotten = false;
+  #isBlackholed = false;
 
   constructor(options: ConnectionEndOptions) {
     this.#system = options.system;
@@ -64,10 +64,10 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   }
 
   /** Joins both ends; the accepting one learns of it over the way there. */
-  static join(dialling: VirtualConnection, accepting: VirtualConnection, there: Link, back: Link): void {
+  static join(dialling: VirtualConnection, accepting: VirtualConnection, forward: Link, reverse: Link): void {
     const system = dialling.#system;
-    dialling.#out = accepting.#in = new Pipe(system, dialling, accepting, there, back);
-    accepting.#out = dialling.#in = new Pipe(system, accepting, dialling, back, there);
+    dialling.#out = accepting.#in = new Pipe(system, dialling, accepting, forward, reverse);
+    accepting.#out = dialling.#in = new Pipe(system, accepting, dialling, reverse, forward);
     dialling.#peer = accepting;
     accepting.#peer = dialling;
     dialling.#out.open();
@@ -83,7 +83,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   }
 
   write(pieces: readonly Uint8Array[]): number {
-    if (this.#closed || this.#isForgotten) return 0;
+    if (this.#closed || this.#isBlackholed) return 0;
     if (pieces.length === 0) return this.#out.queuedBytes;
     const { resetRate, random } = this.#out.link;
     if (resetRate > 0 && random.chance(resetRate)) {
@@ -100,7 +100,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
 
   onClose(handle: (reason: Error | null) => void): void {
     this.#onClose = handle;
-    if (this.#closed) this.#tellSoon();
+    if (this.#closed) this.#reportCloseSoon();
   }
 
   onDrain(handle: () => void): void {
@@ -119,15 +119,15 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   /** Bytes that the system took still arrive, then the other end is told. Left unread, they make it a reset. */
   destroy(reason?: Error): void {
     if (this.#closed) return;
-    this.#say(this.#unread.length > 0 ? "reset" : "end");
+    this.#sendClose(this.#unread.length > 0 ? "reset" : "end");
     this.#close(reason ?? null);
-    this.#tellSoon();
+    this.#reportCloseSoon();
   }
 
   /** Something between both ends broke the connection: both learn of it. */
   reset(): void {
     if (this.#closed) return;
-    this.#say("reset");
+    this.#sendClose("reset");
     this.fail("ECONNRESET");
   }
 
@@ -135,9 +135,9 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
    * Something between both ends (a firewall that lost its table) passes nothing of it on any more, either way, and tells
    * nobody. New connections are as good as ever.
    */
-  forget(): void {
+  blackhole(): void {
     for (const end of [this, this.#peer]) {
-      end.#isForgotten = true;
+      end.#isBlackholed = true;
       end.#out.drop();
     }
   }
@@ -145,12 +145,12 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   /** The process died: its system resets what it had open. */
   abandon(): void {
     if (this.#closed) return;
-    this.#say("reset");
+    this.#sendClose("reset");
     this.#close(null);
   }
 
   /** The machine lost power: nobody is told. */
-  vanish(): void {
+  powerOff(): void {
     if (this.#closed) return;
     this.#out.drop();
     this.#close(null);
@@ -160,25 +160,25 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   fail(code: "ECONNRESET" | "ETIMEDOUT"): void {
     if (this.#closed) return;
     this.#out.drop();
-    this.#close(Object.assign(new Error(`${code}: ${PROBLEMS[code]}`), { code }));
-    this.#tellSoon();
+    this.#close(Object.assign(new Error(`${code}: ${ERROR_MESSAGES[code]}`), { code }));
+    this.#reportCloseSoon();
   }
 
   /** The pipe's: the other end exists and wants in. */
-  opened(): void {
+  handleOpen(): void {
     if (this.#closed || this.#accept?.(this) !== true) {
-      this.#in.bounced();
+      this.#in.respondWithReset();
       this.abandon();
     }
   }
 
   /** The pipe's: bytes are here. */
-  arrived(chunk: Uint8Array): void {
-    if (this.#isForgotten) return;
+  handleData(chunk: Uint8Array): void {
+    if (this.#isBlackholed) return;
     if (this.#closed) {
-      this.#in.bounced();
-    } else if (this.#onData !== null && !this.#paused && this.#unread.length === 0 && this.process.listening) {
-      this.#in.consumed(chunk.length);
+      this.#in.respondWithReset();
+    } else if (this.#onData !== null && !this.#paused && this.#unread.length === 0 && this.process.isRunnable) {
+      this.#in.acknowledge(chunk.length);
       this.#onData(chunk);
     } else {
       this.#unread.push(chunk);
@@ -187,15 +187,15 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   }
 
   /** The pipe's: the other end closed. */
-  ended(): void {
-    if (this.#closed || this.#isForgotten) return;
+  handleEnd(): void {
+    if (this.#closed || this.#isBlackholed) return;
     this.#ended = true;
     if (this.#unread.length > 0 || this.#paused) this.#readSoon();
     else this.#end();
   }
 
   /** The pipe's: the system has taken all that was queued. */
-  drained(): void {
+  handleDrain(): void {
     if (!this.#closed) this.#onDrain?.();
   }
 
@@ -204,25 +204,25 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     this.process.enter(this.#read);
   }
 
-  #say(kind: "end" | "reset"): void {
-    if (!this.#isForgotten) this.#out.close(kind);
+  #sendClose(type: "end" | "reset"): void {
+    if (!this.#isBlackholed) this.#out.close(type);
   }
 
   #readSoon(): void {
-    if (this.#reading || this.#paused || this.#closed) return;
+    if (this.#isReadScheduled || this.#paused || this.#closed) return;
     if (!this.#ended && (this.#unread.length === 0 || this.#onData === null)) return;
-    this.#reading = true;
-    if (this.process.listening) this.#system.timeline.schedule(this.#system.timeline.now, this);
+    this.#isReadScheduled = true;
+    if (this.process.isRunnable) this.#system.timeline.schedule(this.#system.timeline.now, this);
     else this.process.enter(this.#read);
   }
 
   readonly #read = (): void => {
-    this.#reading = false;
+    this.#isReadScheduled = false;
     if (this.#closed || this.#paused) return;
     if (this.#unread.length > 0) {
       if (this.#onData === null) return;
       const chunk = this.#system.join(this.#takeUnread());
-      this.#in.consumed(chunk.length);
+      this.#in.acknowledge(chunk.length);
       this.#onData(chunk);
       this.#readSoon();
     } else if (this.#ended) {
@@ -236,7 +236,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     let count = 1;
     while (count < this.#unread.length) {
       bytes += this.#unread[count]?.length ?? 0;
-      if (bytes > READ_BYTES) break;
+      if (bytes > MAX_READ_BYTES) break;
       count++;
     }
     return this.#unread.splice(0, count);
@@ -245,24 +245,24 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   #end(): void {
     this.#out.drop();
     this.#close(null);
-    this.process.enter(this.#tell);
+    this.process.enter(this.#reportClose);
   }
 
   #close(reason: Error | null): void {
     this.#closed = true;
     this.#reason = reason;
     this.#unread = [];
-    this.host.forget(this);
+    this.host.remove(this);
   }
 
-  #tellSoon(): void {
+  #reportCloseSoon(): void {
     const { timeline } = this.#system;
-    timeline.at(timeline.now, () => this.process.enter(this.#tell));
+    timeline.at(timeline.now, () => this.process.enter(this.#reportClose));
   }
 
-  readonly #tell = (): void => {
-    if (this.#told || this.#onClose === null) return;
-    this.#told = true;
+  readonly #reportClose = (): void => {
+    if (this.#isCloseReported || this.#onClose === null) return;
+    this.#isCloseReported = true;
     this.#onClose(this.#reason);
   };
 }

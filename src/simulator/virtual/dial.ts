@@ -13,8 +13,8 @@ export interface DialOptions {
   readonly system: PipeSystem;
   readonly from: VirtualHost;
   readonly to: VirtualHost;
-  readonly there: Link;
-  readonly back: Link;
+  readonly forward: Link;
+  readonly reverse: Link;
   readonly process: VirtualProcess;
   readonly address: Address;
   readonly timeoutMs: number;
@@ -31,7 +31,7 @@ export class Dial implements Action {
   readonly #options: DialOptions;
   #resolve!: (connection: Connection) => void;
   #reject!: (error: Error) => void;
-  #is: "asking" | "answering" | "waiting" | "over" = "asking";
+  #state: "asking" | "answering" | "waiting" | "over" = "asking";
   /** Who answers; null: the system, that nobody listens. */
   #listener: VirtualListener | null = null;
   #retryMs = FIRST_RETRY_MS;
@@ -46,71 +46,71 @@ export class Dial implements Action {
     const { system, process, address, timeoutMs } = options;
     this.#deadline = system.timeline.at(system.timeline.now + timeoutMs, () =>
       process.enter(() => {
-        const where = `${address.host}:${address.port}`;
-        this.#fail("ETIMEDOUT", `no answer from ${where} within ${timeoutMs} ms`);
+        const endpoint = `${address.host}:${address.port}`;
+        this.#fail("ETIMEDOUT", `no answer from ${endpoint} within ${timeoutMs} ms`);
       }),
     );
-    this.#ask();
+    this.#sendSyn();
   }
 
   fire(): void {
-    const { process, to, from, there, back } = this.#options;
+    const { process, to, from, forward, reverse } = this.#options;
     if (!process.alive) return;
-    switch (this.#is) {
+    switch (this.#state) {
       case "over":
         return;
       case "waiting":
-        return this.#ask();
+        return this.#sendSyn();
       case "asking":
-        if (there.blocked || back.blocked || !to.up) return this.#lost();
+        if (forward.blocked || reverse.blocked || !to.up) return this.#scheduleRetry();
         this.#listener = to.listenerAt(this.#options.address.port, from === to);
-        this.#is = "answering";
-        back.send(this);
+        this.#state = "answering";
+        reverse.send(this);
         return;
       case "answering":
-        if (back.blocked) return this.#lost();
-        process.enter(() => this.#answered());
+        if (reverse.blocked) return this.#scheduleRetry();
+        process.enter(() => this.#handleReply());
     }
   }
 
-  #ask(): void {
-    this.#is = "asking";
-    if (this.#options.there.blocked) this.#lost();
-    else this.#options.there.send(this);
+  #sendSyn(): void {
+    this.#state = "asking";
+    if (this.#options.forward.blocked) this.#scheduleRetry();
+    else this.#options.forward.send(this);
   }
 
-  #lost(): void {
+  #scheduleRetry(): void {
     const { timeline } = this.#options.system;
-    this.#is = "waiting";
+    this.#state = "waiting";
     timeline.schedule(timeline.now + this.#retryMs, this);
     this.#retryMs *= 2;
   }
 
-  #answered(): void {
-    if (this.#is === "over") return;
-    const { system, from, to, there, back, process, address } = this.#options;
+  #handleReply(): void {
+    if (this.#state === "over") return;
+    const { system, from, to, forward, reverse, process, address } = this.#options;
     const listener = this.#listener;
-    const where = `${address.host}:${address.port}`;
-    if (listener === null) return this.#fail("ECONNREFUSED", `nobody listens on ${where}`);
-    this.#is = "over";
+    const endpoint = `${address.host}:${address.port}`;
+    if (listener === null) return this.#fail("ECONNREFUSED", `nobody listens on ${endpoint}`);
+    this.#state = "over";
     this.#deadline.cancel();
-    const near = new VirtualConnection({ system, host: from, process, remote: where });
+    const near = new VirtualConnection({ system, host: from, process, remote: endpoint });
     const far = new VirtualConnection({
       system,
       host: to,
       process: listener.process,
-      remote: `${from.name}:${from.freePort()}`,
+      remote: `${from.name}:${from.allocatePort()}`,
       accept: (connection) => listener.accept(connection),
     });
     from.add(near);
     to.add(far);
-    VirtualConnection.join(near, far, there, back);
+    VirtualConnection.join(near, far, forward, reverse);
     this.#resolve(near);
   }
 
   #fail(code: string, message: string): void {
-    if (this.#is === "over") return;
-    this.#is = "over";
+    if (this.#state === "over") return;
+    this.#state = "over";
     this.#deadline.cancel();
     this.#reject(Object.assign(new Error(`${code}: ${message}`), { code }));
   }

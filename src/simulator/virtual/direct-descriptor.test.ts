@@ -2,26 +2,26 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DiskFile } from "../../environment.ts";
 import type { DirectIo, DirectWriteEvent } from "./file-disk.ts";
-import { MachineRoom } from "./testing/fixture.ts";
+import { MachineFixture } from "./testing/fixture.ts";
 
 const BLOCK = 4096;
 const filled = (bytes: number, value: number): Uint8Array => new Uint8Array(bytes).fill(value);
 
 async function openLog(seed: number, options: Partial<DirectIo> = {}) {
-  const room = new MachineRoom(seed);
-  const machine = room.machine("a");
+  const sim = new MachineFixture(seed);
+  const machine = sim.machine("a");
   const events: DirectWriteEvent[] = [];
   const defaults = { bufferBytes: 8 * BLOCK, alignmentBytes: BLOCK, shortWriteChance: 0, mayBlock: () => false };
   machine.disk.directIo = { ...defaults, onEvent: (event) => events.push(event), ...options };
   machine.disk.place("log", new Uint8Array(0));
-  const { disk, clock } = room.boot(machine);
-  const file = (await room.until(disk.open("log", "write"))) as Required<DiskFile>;
-  const append = (data: Uint8Array, offset: number): Promise<void> => room.until(file.append([data], offset));
+  const { disk, clock } = sim.boot(machine);
+  const file = (await sim.until(disk.open("log", "write"))) as Required<DiskFile>;
+  const append = (data: Uint8Array, offset: number): Promise<void> => sim.until(file.append([data], offset));
   const afterCrash = (): Uint8Array => {
     machine.crash();
     return machine.disk.contentOf("log");
   };
-  return { room, disk: machine.disk, clock, file, events, append, afterCrash };
+  return { sim, disk: machine.disk, clock, file, events, append, afterCrash };
 }
 
 test("a direct append is durable, keeps the earlier bytes of its first block and pads its last block", async () => {
@@ -40,8 +40,8 @@ test("a direct append is durable, keeps the earlier bytes of its first block and
 test("a direct append does not sync other blocks of the file", async () => {
   let lost = 0;
   for (let seed = 1; seed <= 10; seed++) {
-    const { room, file, append, afterCrash } = await openLog(seed);
-    await room.until(file.write([filled(BLOCK, 1)], 0));
+    const { sim, file, append, afterCrash } = await openLog(seed);
+    await sim.until(file.write([filled(BLOCK, 1)], 0));
     await append(filled(BLOCK, 2), BLOCK);
     const content = afterCrash();
     assert.deepEqual(content.subarray(BLOCK), filled(BLOCK, 2));
@@ -53,12 +53,12 @@ test("a direct append does not sync other blocks of the file", async () => {
 test("a power failure during a direct append tears it by sectors, and keeps the earlier bytes", async () => {
   let torn = 0;
   for (let seed = 1; seed <= 20; seed++) {
-    const { room, disk, file, append, afterCrash } = await openLog(seed);
+    const { sim, disk, file, append, afterCrash } = await openLog(seed);
     await append(filled(700, 1), 0);
     let isFlushing = false;
     disk.hangs = (operation) => (isFlushing = operation === "sync");
     void file.append([filled(3_000, 2)], 700);
-    await room.timeline.run(1_000, () => isFlushing);
+    await sim.timeline.run(1_000, () => isFlushing);
     const content = afterCrash();
     assert.deepEqual(content.subarray(0, 700), filled(700, 1));
     const appended = content.subarray(700, 3_700);
@@ -96,14 +96,14 @@ for (const [mayBlock, expected] of [
   [false, ["timer", "append"]],
 ] as const) {
   test(`timers ${mayBlock ? "wait for a blocking" : "fire during a pooled"} append`, async () => {
-    const { room, disk, clock, file, append } = await openLog(1, { mayBlock: () => mayBlock });
+    const { sim, disk, clock, file, append } = await openLog(1, { mayBlock: () => mayBlock });
     disk.latency = { readMs: [0, 0], writeMs: [0, 0], syncMs: [0.1, 0.1] };
     await append(filled(100, 1), 0);
     disk.latency = { ...disk.latency, syncMs: [50, 50] };
     const order: string[] = [];
     clock.after(10, () => order.push("timer"));
     void file.append([filled(100, 2)], 100).then(() => order.push("append"));
-    await room.timeline.run(100, () => order.length === 2);
+    await sim.timeline.run(100, () => order.length === 2);
     assert.deepEqual(order, expected);
   });
 }

@@ -63,7 +63,7 @@ export class VirtualDirectDescriptor implements DirectDescriptor {
       this.#fail("EINVAL", `${length} bytes at ${position} are not aligned to ${alignmentBytes}`);
     }
     const growth = Math.max(0, position + length - this.#inode.size);
-    const missing = growth - this.#disk.roomFor(this.#inode, growth);
+    const missing = growth - this.#disk.allowedGrowth(this.#inode, growth);
     const blocks = Math.floor((length - missing) / BLOCK_BYTES);
     if (missing > 0 && blocks <= 0) this.#fail("ENOSPC", "no space left on the device");
     const isCut = blocks > 1 && random.chance(shortWriteChance);

@@ -5,8 +5,8 @@ export type Node = Inode | Directory;
 
 /** A creation, a removal or (both) a rename. */
 interface NameChange {
-  readonly gone: string | null;
-  readonly come: string | null;
+  readonly removed: string | null;
+  readonly added: string | null;
   readonly node: Node | null;
 }
 
@@ -31,26 +31,26 @@ export class Directory {
   }
 
   add(name: string, node: Node): void {
-    this.#change({ gone: null, come: name, node });
+    this.#change({ removed: null, added: name, node });
   }
 
   remove(name: string): void {
-    this.#change({ gone: name, come: null, node: null });
+    this.#change({ removed: name, added: null, node: null });
   }
 
   /** One change: a crash leaves both or none. */
   rename(from: string, to: string): void {
-    this.#change({ gone: from, come: to, node: this.#names.get(from) ?? null });
+    this.#change({ removed: from, added: to, node: this.#names.get(from) ?? null });
   }
 
   sync(): void {
-    for (const change of this.#pending) carryOut(change, this.#durable);
+    for (const change of this.#pending) applyChange(change, this.#durable);
     this.#pending = [];
   }
 
   /** Power is lost: of the changes that are not durable any may have happened. Settles all that is inside. */
   crash(random: SeededRandom): void {
-    for (const change of this.#pending) if (random.chance(0.5)) carryOut(change, this.#durable);
+    for (const change of this.#pending) if (random.chance(0.5)) applyChange(change, this.#durable);
     this.#pending = [];
     this.#names = new Map(this.#durable);
     for (const node of this.#names.values()) node.crash(random);
@@ -66,16 +66,16 @@ export class Directory {
   lose(name: string): void {
     this.#names.delete(name);
     this.#durable.delete(name);
-    this.#pending = this.#pending.filter(({ come }) => come !== name);
+    this.#pending = this.#pending.filter(({ added }) => added !== name);
   }
 
   #change(change: NameChange): void {
-    carryOut(change, this.#names);
+    applyChange(change, this.#names);
     this.#pending.push(change);
   }
 }
 
-function carryOut({ gone, come, node }: NameChange, names: Map<string, Node>): void {
-  if (gone !== null) names.delete(gone);
-  if (come !== null && node !== null) names.set(come, node);
+function applyChange({ removed, added, node }: NameChange, names: Map<string, Node>): void {
+  if (removed !== null) names.delete(removed);
+  if (added !== null && node !== null) names.set(added, node);
 }

@@ -39,11 +39,11 @@ export interface DiskDriver {
   readonly timeline: Timeline;
   readonly random: SeededRandom;
   /** Counts the step; true: it waits for `proceed`. */
-  arrives(call: PendingCall): boolean;
+  submit(call: PendingCall): boolean;
   /** Why the step fails, if a fault is set. */
   faultOf(call: PendingCall): Error | null;
   /** The step has begun: whoever counts may let the machine crash here. */
-  begun(call: PendingCall): void;
+  onStarted(call: PendingCall): void;
 }
 
 /** One thing that a call does. */
@@ -103,7 +103,7 @@ export class DiskCall<T> implements Action, PendingCall {
   /** Of a dead process nothing more is heard. */
   begin(): void {
     if (!this.process.alive) return;
-    if (!this.#driver.arrives(this)) this.proceed();
+    if (!this.#driver.submit(this)) this.proceed();
   }
 
   proceed(): void {
@@ -118,9 +118,9 @@ export class DiskCall<T> implements Action, PendingCall {
     } else if (step.inline || driver.random.chance(0.5)) {
       this.#work();
     }
-    driver.begun(this);
+    driver.onStarted(this);
     if (step.inline && this.#error === null) {
-      this.#goOn();
+      this.#advance();
       return;
     }
     const [min, max] = step.delay;
@@ -132,13 +132,13 @@ export class DiskCall<T> implements Action, PendingCall {
   fire(): void {
     if (!this.process.alive) return;
     if (!this.#isDone) this.#work();
-    if (this.#step.systemCall !== undefined && this.#last !== null && this.#error === null) this.#goOn();
-    else if (this.#isBlocking) this.process.unblock(() => this.#goOn());
-    else if (this.process.listening) this.#goOn();
-    else this.process.enter(() => this.#goOn());
+    if (this.#step.systemCall !== undefined && this.#last !== null && this.#error === null) this.#advance();
+    else if (this.#isBlocking) this.process.unblock(() => this.#advance());
+    else if (this.process.isRunnable) this.#advance();
+    else this.process.enter(() => this.#advance());
   }
 
-  #goOn(): void {
+  #advance(): void {
     const last = this.#last;
     if (this.#error !== null) {
       this.#reject(this.#error);

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { Inode } from "./inode.ts";
-import { bytes, MachineRoom, text } from "./testing/fixture.ts";
+import { bytes, MachineFixture, text } from "./testing/fixture.ts";
 
 test("of each sector that was not synced the old or the new bytes are left, of the size one of the two", () => {
   const write = fc.record({ offset: fc.nat(6000), size: fc.integer({ min: 1, max: 3000 }) });
@@ -19,33 +19,36 @@ test("of each sector that was not synced the old or the new bytes are left, of t
       };
       let durable = copy();
       let isClean = true;
-      for (const [index, what] of steps.entries()) {
-        if (what === "sync") {
+      for (const [index, operation] of steps.entries()) {
+        if (operation === "sync") {
           inode.sync();
           durable = copy();
           isClean = true;
-        } else if ("truncate" in what) {
-          isClean &&= what.truncate === inode.size;
-          inode.truncate(what.truncate);
+        } else if ("truncate" in operation) {
+          isClean &&= operation.truncate === inode.size;
+          inode.truncate(operation.truncate);
         } else {
-          inode.write([new Uint8Array(what.size).fill(index + 1)], 0, what.size, what.offset);
+          inode.write([new Uint8Array(operation.size).fill(index + 1)], 0, operation.size, operation.offset);
           isClean = false;
         }
       }
-      const seen = copy();
+      const beforeCrash = copy();
       inode.crash(new SeededRandom(seed));
-      const left = copy();
-      if (isClean) return assert.deepEqual(left, durable);
-      assert.ok(left.length === seen.length || left.length === durable.length);
-      const is = (part: Uint8Array, of: Uint8Array, at: number): boolean =>
-        part.every((byte, place) => byte === (of[at + place] ?? 0));
-      for (let at = 0; at < left.length; at += 512) {
-        const sector = left.subarray(at, at + 512);
-        assert.ok(is(sector, seen, at) || is(sector, durable, at), `sector at ${at} is neither old nor new`);
+      const afterCrash = copy();
+      if (isClean) return assert.deepEqual(afterCrash, durable);
+      assert.ok(afterCrash.length === beforeCrash.length || afterCrash.length === durable.length);
+      const matches = (part: Uint8Array, content: Uint8Array, at: number): boolean =>
+        part.every((byte, index) => byte === (content[at + index] ?? 0));
+      for (let at = 0; at < afterCrash.length; at += 512) {
+        const sector = afterCrash.subarray(at, at + 512);
+        assert.ok(
+          matches(sector, beforeCrash, at) || matches(sector, durable, at),
+          `sector at ${at} is neither old nor new`,
+        );
       }
       // The next crash finds nothing to lose.
       inode.crash(new SeededRandom(seed + 1));
-      assert.deepEqual(copy(), left);
+      assert.deepEqual(copy(), afterCrash);
     }),
     { numRuns: 500 },
   );
@@ -68,10 +71,10 @@ test("every combination of two unsynced sectors happens", () => {
 test("of names that were not synced any subset is left, a rename whole or not at all", async () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 100; seed++) {
-    const room = new MachineRoom(seed);
-    const machine = room.machine("a");
-    const { disk } = room.boot(machine);
-    const make = async (): Promise<void> => {
+    const sim = new MachineFixture(seed);
+    const machine = sim.machine("a");
+    const { disk } = sim.boot(machine);
+    const createFiles = async (): Promise<void> => {
       await disk.makeDirectory("d");
       await disk.syncDirectory("/");
       for (const name of ["kept", "moved", "removed"]) {
@@ -82,16 +85,16 @@ test("of names that were not synced any subset is left, a rename whole or not at
       await disk.remove("d/removed");
       await (await disk.open("d/new", "create")).writeAndSync([bytes("new")], 0);
     };
-    await room.until(make());
+    await sim.until(createFiles());
     assert.deepEqual(machine.disk.files.sort(), ["d/kept", "d/new", "d/there"]);
     machine.crash();
-    const left = machine.disk.files.map((path) => path.slice(2)).sort();
-    for (const name of left) {
+    const surviving = machine.disk.files.map((path) => path.slice(2)).sort();
+    for (const name of surviving) {
       assert.equal(text(machine.disk.contentOf(`d/${name}`)), name === "there" ? "moved" : name);
     }
-    assert.ok(left.includes("kept"));
-    assert.notEqual(left.includes("moved"), left.includes("there"));
-    seen.add(left.join());
+    assert.ok(surviving.includes("kept"));
+    assert.notEqual(surviving.includes("moved"), surviving.includes("there"));
+    seen.add(surviving.join());
   }
   assert.equal(seen.size, 8);
 });
@@ -99,19 +102,19 @@ test("of names that were not synced any subset is left, a rename whole or not at
 test("a directory that was not synced is lost with all that is inside", async () => {
   const outcomes = new Set<string>();
   for (let seed = 0; seed < 40; seed++) {
-    const room = new MachineRoom(seed);
-    const machine = room.machine("a");
-    const { disk } = room.boot(machine);
-    const make = async (): Promise<void> => {
+    const sim = new MachineFixture(seed);
+    const machine = sim.machine("a");
+    const { disk } = sim.boot(machine);
+    const createFiles = async (): Promise<void> => {
       await disk.makeDirectory("d/e");
       await (await disk.open("d/e/file", "create")).writeAndSync([bytes("x")], 0);
       await disk.syncDirectory("d/e");
     };
-    await room.until(make());
+    await sim.until(createFiles());
     machine.crash();
-    const { disk: next } = room.boot(machine);
+    const { disk: next } = sim.boot(machine);
     outcomes.add(
-      await room.until(
+      await sim.until(
         next.list("d/e").then(
           (names) => names.join(),
           (error) => error.code,
@@ -125,29 +128,29 @@ test("a directory that was not synced is lost with all that is inside", async ()
 test("a kill leaves what was written, also when it was not synced, and of what was under way all, nothing or some pages", async () => {
   const sizes = new Set<number>();
   for (let seed = 0; seed < 60; seed++) {
-    const room = new MachineRoom(seed);
-    const machine = room.machine("a");
-    const { disk } = room.boot(machine);
-    const file = await room.until(disk.open("file", "create"));
-    await room.until(file.write([bytes("before")], 0));
-    let answers = 0;
-    const underWay = file.write([new Uint8Array(10_000).fill(0x78)], 6);
-    underWay.then(
-      () => answers++,
-      () => answers++,
+    const sim = new MachineFixture(seed);
+    const machine = sim.machine("a");
+    const { disk } = sim.boot(machine);
+    const file = await sim.until(disk.open("file", "create"));
+    await sim.until(file.write([bytes("before")], 0));
+    let settled = 0;
+    const inFlight = file.write([new Uint8Array(10_000).fill(0x78)], 6);
+    inFlight.then(
+      () => settled++,
+      () => settled++,
     );
     machine.kill();
     const size = machine.disk.contentOf("file").length;
     file.write([bytes("a dead process writes nothing")], 0).then(
-      () => answers++,
-      () => answers++,
+      () => settled++,
+      () => settled++,
     );
-    const next = room.boot(machine);
-    await room.timeline.run(1000);
-    assert.equal(answers, 0);
+    const next = sim.boot(machine);
+    await sim.timeline.run(1000);
+    assert.equal(settled, 0);
     const content = text(machine.disk.contentOf("file"));
     assert.equal(content, "before".padEnd(size, "x"), "what had not happened at the kill never does");
-    assert.deepEqual(await room.until(next.disk.list("/")), ["file"]);
+    assert.deepEqual(await sim.until(next.disk.list("/")), ["file"]);
     sizes.add(size - 6);
   }
   assert.deepEqual(sizes, new Set([0, 10_000, 4096, 8192]));
@@ -156,11 +159,11 @@ test("a kill leaves what was written, also when it was not synced, and of what w
 test("a sync under way when power is lost has happened or not", async () => {
   const outcomes = new Set<boolean>();
   for (let seed = 0; seed < 40; seed++) {
-    const room = new MachineRoom(seed);
-    const machine = room.machine("a");
-    const { disk } = room.boot(machine);
-    const file = await room.until(disk.open("file", "create"));
-    await room.until(disk.syncDirectory("/"));
+    const sim = new MachineFixture(seed);
+    const machine = sim.machine("a");
+    const { disk } = sim.boot(machine);
+    const file = await sim.until(disk.open("file", "create"));
+    await sim.until(disk.syncDirectory("/"));
     const size = 64 * 512;
     void file.writeAndSync([new Uint8Array(size).fill(7)], 0);
     machine.crash();
@@ -173,16 +176,16 @@ test("a sync under way when power is lost has happened or not", async () => {
 test("a sync covers what was written before it, not always what came while it was under way", async () => {
   const covered = new Set<boolean>();
   for (let seed = 0; seed < 60; seed++) {
-    const room = new MachineRoom(seed);
-    const machine = room.machine("a");
-    const { disk } = room.boot(machine);
-    const file = await room.until(disk.open("file", "create"));
-    await room.until(disk.syncDirectory("/"));
-    await room.until(file.write([new Uint8Array(512).fill(1)], 0));
+    const sim = new MachineFixture(seed);
+    const machine = sim.machine("a");
+    const { disk } = sim.boot(machine);
+    const file = await sim.until(disk.open("file", "create"));
+    await sim.until(disk.syncDirectory("/"));
+    await sim.until(file.write([new Uint8Array(512).fill(1)], 0));
     const sync = file.sync();
     machine.disk.latency = { readMs: [0, 0], writeMs: [0, 0], syncMs: [0, 0] };
     void file.write([new Uint8Array(32 * 512).fill(2)], 512);
-    await room.until(sync);
+    await sim.until(sync);
     machine.crash();
     const content = machine.disk.contentOf("file");
     assert.ok(content.subarray(0, 512).every((byte) => byte === 1) && content.length >= 512);
@@ -192,9 +195,9 @@ test("a sync covers what was written before it, not always what came while it wa
 });
 
 test("a crash at any operation may be ordered from within", async () => {
-  const room = new MachineRoom(3);
-  const machine = room.machine("a");
-  const { disk } = room.boot(machine);
+  const sim = new MachineFixture(3);
+  const machine = sim.machine("a");
+  const { disk } = sim.boot(machine);
   let writes = 0;
   const work = async (): Promise<void> => {
     const file = await disk.open("file", "create");
@@ -207,7 +210,7 @@ test("a crash at any operation may be ordered from within", async () => {
     if (number === 20) machine.crash();
   };
   void work();
-  await room.timeline.run(1000);
+  await sim.timeline.run(1000);
   assert.equal(machine.process, null);
   assert.equal(machine.disk.operations, 20);
   assert.ok(writes >= 8 && writes <= 10, `${writes} writes`);

@@ -53,7 +53,7 @@ export class VirtualDisk {
     this.#driver = {
       timeline,
       random,
-      arrives: (call) => {
+      submit: (call) => {
         this.operations++;
         const waits = this.hangs(call.operation, call.path);
         if (waits) this.#hung.push(call);
@@ -64,7 +64,7 @@ export class VirtualDisk {
         if (call.operation === "sync") this.#dropPages(call.path);
         return diskFault("EIO", `input/output error on ${call.path}`);
       },
-      begun: (call) => this.onOperation(this.operations, call.operation, call.path),
+      onStarted: (call) => this.onOperation(this.operations, call.operation, call.path),
     };
   }
 
@@ -102,11 +102,11 @@ export class VirtualDisk {
     for (const part of names) {
       const found = directory.get(part);
       assert(found === undefined || found instanceof Directory, `${path} leads through a file: ${part}`);
-      const next = found ?? new Directory(below(directory, part));
+      const next = found ?? new Directory(childPath(directory, part));
       directory.place(part, next);
       directory = next;
     }
-    const inode = new Inode(below(directory, name));
+    const inode = new Inode(childPath(directory, name));
     inode.place(content);
     directory.place(name, inode);
     this.#recount();
@@ -121,10 +121,10 @@ export class VirtualDisk {
   }
 
   /** Lets go of what hangs, or of a part of it. */
-  unhang(isMeant: (operation: DiskOperation, path: string) => boolean = () => true): void {
+  unhang(matches: (operation: DiskOperation, path: string) => boolean = () => true): void {
     const hung = this.#hung;
-    this.#hung = hung.filter(({ operation, path }) => !isMeant(operation, path));
-    for (const call of hung) if (call.process.alive && isMeant(call.operation, call.path)) call.proceed();
+    this.#hung = hung.filter(({ operation, path }) => !matches(operation, path));
+    for (const call of hung) if (call.process.alive && matches(call.operation, call.path)) call.proceed();
   }
 
   /** Power is lost: what is not durable is lost or torn. Whoever used the disk must be dead. */
@@ -135,7 +135,7 @@ export class VirtualDisk {
   }
 
   /** How many of the bytes by which a file is to grow fit. */
-  roomFor(inode: Inode, growth: number): number {
+  allowedGrowth(inode: Inode, growth: number): number {
     if (!inode.linked || growth === 0) return growth;
     return Math.min(growth, Math.max(0, this.capacity - this.#used));
   }
@@ -158,7 +158,7 @@ export class VirtualDisk {
   attach(process: VirtualProcess): Disk {
     const run = <T>(operation: DiskOperation, path: string, work: () => T): Promise<T> => {
       const delay = this.latency[operation === "sync" ? "syncMs" : "readMs"];
-      const name = PLAIN.test(path) ? path : plainNames(path).join("/");
+      const name = NORMALIZED_PATH.test(path) ? path : pathComponents(path).join("/");
       return this.run(process, name, { operation, delay, work });
     };
     return {
@@ -181,9 +181,9 @@ export class VirtualDisk {
       return node;
     }
     if (mode === "read") throw diskFault("ENOENT", `there is no ${path}`);
-    const made = new Inode(below(directory, name));
-    directory.add(name, made);
-    return made;
+    const created = new Inode(childPath(directory, name));
+    directory.add(name, created);
+    return created;
   }
 
   #makeDirectory(path: string): void {
@@ -191,7 +191,7 @@ export class VirtualDisk {
     for (const name of split(path)) {
       const found = directory.get(name);
       if (found instanceof Inode) throw diskFault("ENOTDIR", `${found.path} is no directory`);
-      const next = found ?? new Directory(below(directory, name));
+      const next = found ?? new Directory(childPath(directory, name));
       if (found === undefined) directory.add(name, next);
       directory = next;
     }
@@ -212,7 +212,7 @@ export class VirtualDisk {
     }
     if (replaced !== undefined) this.#unlink(replaced);
     source.directory.rename(source.name, target.name);
-    rename(node, below(target.directory, target.name));
+    setPath(node, childPath(target.directory, target.name));
   }
 
   #remove(path: string): void {
@@ -248,7 +248,7 @@ export class VirtualDisk {
 
   #recount(): void {
     this.#used = 0;
-    for (const [name, node] of this.#root.names) rename(node, name);
+    for (const [name, node] of this.#root.names) setPath(node, name);
     visitFiles(this.#root, (inode) => {
       inode.linked = true;
       this.#used += inode.size;
@@ -257,7 +257,7 @@ export class VirtualDisk {
 
   #dropPages(path: string): void {
     const node = this.#find(split(path));
-    if (node instanceof Inode) node.forget();
+    if (node instanceof Inode) node.clearDirty();
   }
 
   #directory(path: string): Directory {
@@ -289,26 +289,26 @@ export class VirtualDisk {
 
 /** @throws DiskError for a path that climbs up: nothing here needs one. */
 function split(path: string): string[] {
-  const names = plainNames(path);
+  const names = pathComponents(path);
   if (names.includes("..")) throw diskFault("EINVAL", `${path} climbs up: name the place from the root`);
   return names;
 }
 
 /** Nothing to leave out: no empty name, no name that is a dot. */
-const PLAIN = /^[^/.][^/]*(?:\/[^/.][^/]*)*$/;
+const NORMALIZED_PATH = /^[^/.][^/]*(?:\/[^/.][^/]*)*$/;
 
-function plainNames(path: string): string[] {
+function pathComponents(path: string): string[] {
   const names = path.split("/");
-  return PLAIN.test(path) ? names : names.filter((name) => name !== "" && name !== ".");
+  return NORMALIZED_PATH.test(path) ? names : names.filter((name) => name !== "" && name !== ".");
 }
 
-function below(directory: Directory, name: string): string {
+function childPath(directory: Directory, name: string): string {
   return directory.path === "" ? name : `${directory.path}/${name}`;
 }
 
-function rename(node: Node, path: string): void {
+function setPath(node: Node, path: string): void {
   node.path = path;
-  if (node instanceof Directory) for (const [name, inner] of node.names) rename(inner, `${path}/${name}`);
+  if (node instanceof Directory) for (const [name, inner] of node.names) setPath(inner, `${path}/${name}`);
 }
 
 function visitFiles(directory: Directory, visit: (inode: Inode) => void): void {

@@ -28,7 +28,7 @@ export interface FileDisk {
   run<T>(process: VirtualProcess, path: string, first: Step<T>): Promise<T>;
   run<T>(process: VirtualProcess, path: string, first: Step<unknown>, last: Step<T>): Promise<T>;
   /** How many of the bytes by which a file is to grow fit. */
-  roomFor(inode: Inode, growth: number): number;
+  allowedGrowth(inode: Inode, growth: number): number;
   /** A file's size has changed. */
   resized(inode: Inode, growth: number): void;
 }

@@ -32,30 +32,30 @@ export class VirtualFile implements DiskFile {
   }
 
   size(): Promise<number> {
-    return this.#run({ operation: "read", delay: this.#disk.latency.readMs, work: () => this.#opened().size });
+    return this.#run({ operation: "read", delay: this.#disk.latency.readMs, work: () => this.#requireOpen().size });
   }
 
   read(into: Uint8Array, offset: number): Promise<number> {
-    const work = (): number => this.#opened().read(into, this.#checked(offset));
+    const work = (): number => this.#requireOpen().read(into, this.#checkOffset(offset));
     return this.#run({ operation: "read", delay: this.#disk.latency.readMs, work });
   }
 
   write(pieces: readonly Uint8Array[], offset: number): Promise<void> {
     const bytes = lengthOf(pieces);
-    return this.#run(this.#writing(pieces, bytes, this.#cut(bytes), offset));
+    return this.#run(this.#writeStep(pieces, bytes, this.#initialBytes(bytes), offset));
   }
 
   sync(): Promise<void> {
-    return this.#run(this.#syncing());
+    return this.#run(this.#syncStep());
   }
 
   writeAndSync(pieces: readonly Uint8Array[], offset: number): Promise<void> {
     const bytes = lengthOf(pieces);
     const write =
       bytes <= SMALL_BATCH_BYTES
-        ? { ...this.#writing(pieces, bytes, 0, offset), inline: true as const }
-        : this.#writing(pieces, bytes, this.#cut(bytes), offset);
-    return this.#disk.run(this.#process, this.#inode.path, write, this.#syncing());
+        ? { ...this.#writeStep(pieces, bytes, 0, offset), inline: true as const }
+        : this.#writeStep(pieces, bytes, this.#initialBytes(bytes), offset);
+    return this.#disk.run(this.#process, this.#inode.path, write, this.#syncStep());
   }
 
   append(pieces: readonly Uint8Array[], offset: number): Promise<void> {
@@ -63,7 +63,9 @@ export class VirtualFile implements DiskFile {
     const { directIo } = disk;
     if (directIo === null) return this.writeAndSync(pieces, offset);
     this.#direct ??= new DirectWriter({
-      descriptor: new VirtualDirectDescriptor(disk, directIo, this.#process, this.#inode, () => this.#writeable()),
+      descriptor: new VirtualDirectDescriptor(disk, directIo, this.#process, this.#inode, () =>
+        this.#requireWritable(),
+      ),
       cached: this,
       now: () => disk.timeline.now,
       mayBlock: directIo.mayBlock,
@@ -74,8 +76,8 @@ export class VirtualFile implements DiskFile {
   truncate(size: number): Promise<void> {
     this.#direct?.invalidate();
     const work = (): void => {
-      const inode = this.#writeable();
-      this.#disk.resized(inode, this.#checked(size) - inode.size);
+      const inode = this.#requireWritable();
+      this.#disk.resized(inode, this.#checkOffset(size) - inode.size);
       inode.truncate(size);
     };
     return this.#run({ operation: "truncate", delay: this.#disk.latency.writeMs, work });
@@ -93,35 +95,35 @@ export class VirtualFile implements DiskFile {
   }
 
   /** How much of a write happens when it begins: nothing, all, or some pages. */
-  #cut(bytes: number): number {
+  #initialBytes(bytes: number): number {
     const { random } = this.#disk;
     const pages = Math.ceil(bytes / PAGE_BYTES);
     return Math.min(bytes, PAGE_BYTES * (random.chance(0.5) ? 0 : 1 + random.below(Math.max(1, pages))));
   }
 
-  #writing(pieces: readonly Uint8Array[], bytes: number, cut: number, asked: number): Step<void> {
+  #writeStep(pieces: readonly Uint8Array[], bytes: number, initialBytes: number, requestedOffset: number): Step<void> {
     this.#direct?.invalidate();
-    const offset = asked + this.#disk.misdirects(this.#inode.path, asked);
+    const offset = requestedOffset + this.#disk.misdirects(this.#inode.path, requestedOffset);
     return {
       operation: "write",
       delay: this.#disk.latency.writeMs,
-      ...(cut > 0 && { start: () => this.#put(pieces, 0, cut, offset) }),
-      work: () => this.#put(pieces, cut, bytes, offset),
+      ...(initialBytes > 0 && { start: () => this.#put(pieces, 0, initialBytes, offset) }),
+      work: () => this.#put(pieces, initialBytes, bytes, offset),
     };
   }
 
-  #syncing(): Step<void> {
-    return { operation: "sync", delay: this.#disk.latency.syncMs, work: () => this.#opened().sync() };
+  #syncStep(): Step<void> {
+    return { operation: "sync", delay: this.#disk.latency.syncMs, work: () => this.#requireOpen().sync() };
   }
 
   /** Writes bytes `from` to `to` of the pieces. */
   #put(pieces: readonly Uint8Array[], from: number, to: number, offset: number): void {
     const disk = this.#disk;
-    const inode = this.#writeable();
-    this.#checked(offset);
+    const inode = this.#requireWritable();
+    this.#checkOffset(offset);
     const before = inode.size;
     const growth = to > from ? Math.max(0, offset + to - before) : 0;
-    const missing = growth - disk.roomFor(inode, growth);
+    const missing = growth - disk.allowedGrowth(inode, growth);
     // Of what does not fit, a part may have been written.
     const end = missing === 0 ? to : from + disk.random.below(Math.max(0, to - missing - from) + 1);
     inode.write(pieces, from, end, offset);
@@ -130,19 +132,19 @@ export class VirtualFile implements DiskFile {
   }
 
   /** @throws DiskError if this is no offset or size. */
-  #checked(bytes: number): number {
+  #checkOffset(bytes: number): number {
     if (Number.isSafeInteger(bytes) && bytes >= 0) return bytes;
     throw diskFault("EINVAL", `${this.path} has no place ${bytes}: give whole bytes from its start`);
   }
 
-  #opened(): Inode {
+  #requireOpen(): Inode {
     if (!this.#isOpen) throw diskFault("EBADF", `${this.path} is closed`);
     return this.#inode;
   }
 
-  #writeable(): Inode {
+  #requireWritable(): Inode {
     if (!this.#isWritable) throw diskFault("EBADF", `${this.path} was opened for reading`);
-    return this.#opened();
+    return this.#requireOpen();
   }
 }
 

@@ -3,13 +3,13 @@ import type { ConnectionHost, VirtualConnection } from "./connection.ts";
 import type { VirtualProcess } from "./process.ts";
 
 /** The first of the ports that are given to whoever asks for any. */
-const FIRST_FREE_PORT = 49_152;
+const FIRST_EPHEMERAL_PORT = 49_152;
 
 /** Names under which every host reaches itself. */
 const LOOPBACK: ReadonlySet<string> = new Set(["localhost", "127.0.0.1", "::1"]);
 
 /** What one listens on to be reached by every name. */
-const ANY: ReadonlySet<string> = new Set(["0.0.0.0", "::"]);
+const WILDCARD: ReadonlySet<string> = new Set(["0.0.0.0", "::"]);
 
 /** Whether `name` means the host itself whoever asks, as an address to connect to. */
 export function isLoopback(name: string): boolean {
@@ -22,7 +22,7 @@ export class VirtualHost implements ConnectionHost {
   up = false;
   readonly #listeners = new Map<number, VirtualListener>();
   readonly #connections = new Set<VirtualConnection>();
-  #nextPort = FIRST_FREE_PORT;
+  #nextPort = FIRST_EPHEMERAL_PORT;
 
   constructor(name: string) {
     this.name = name;
@@ -33,16 +33,16 @@ export class VirtualHost implements ConnectionHost {
   }
 
   /** A port that nobody uses. */
-  freePort(): number {
+  allocatePort(): number {
     while (this.#listeners.has(this.#nextPort)) this.#nextPort++;
     return this.#nextPort++;
   }
 
   listen(address: Address, process: VirtualProcess, accept: (connection: Connection) => void): VirtualListener {
-    const port = address.port === 0 ? this.freePort() : address.port;
-    if (address.host !== this.name && !isLoopback(address.host) && !ANY.has(address.host)) {
-      const problem = new Error(`EADDRNOTAVAIL: ${address.host} is no name of the host ${this.name}`);
-      throw Object.assign(problem, { code: "EADDRNOTAVAIL" });
+    const port = address.port === 0 ? this.allocatePort() : address.port;
+    if (address.host !== this.name && !isLoopback(address.host) && !WILDCARD.has(address.host)) {
+      const error = new Error(`EADDRNOTAVAIL: ${address.host} is no name of the host ${this.name}`);
+      throw Object.assign(error, { code: "EADDRNOTAVAIL" });
     }
     if (this.#listeners.has(port)) {
       throw Object.assign(new Error(`EADDRINUSE: ${address.host}:${port} is in use`), { code: "EADDRINUSE" });
@@ -54,17 +54,17 @@ export class VirtualHost implements ConnectionHost {
   }
 
   /** Who takes connections at a port. One that listens on loopback is there for the host itself alone. */
-  listenerAt(port: number, fromItself: boolean): VirtualListener | null {
+  listenerAt(port: number, isLocal: boolean): VirtualListener | null {
     const listener = this.#listeners.get(port);
     if (listener === undefined) return null;
-    return fromItself || !isLoopback(listener.address.host) ? listener : null;
+    return isLocal || !isLoopback(listener.address.host) ? listener : null;
   }
 
   add(connection: VirtualConnection): void {
     this.#connections.add(connection);
   }
 
-  forget(connection: VirtualConnection): void {
+  remove(connection: VirtualConnection): void {
     this.#connections.delete(connection);
   }
 
@@ -78,7 +78,7 @@ export class VirtualHost implements ConnectionHost {
   powerOff(): void {
     this.up = false;
     this.#listeners.clear();
-    for (const connection of this.connections) connection.vanish();
+    for (const connection of this.connections) connection.powerOff();
   }
 }
 

@@ -2,9 +2,9 @@ import type { SeededRandom } from "../../server/consensus/random.ts";
 
 /** What a disk writes whole or not at all. */
 const SECTOR_BYTES = 512;
-const LEAST_CAPACITY = 1024;
+const MIN_CAPACITY = 1024;
 /** From here on room for a file's growth is taken less generously. */
-const MANY_BYTES = 64 * 1024;
+const LARGE_BUFFER_BYTES = 64 * 1024;
 
 /**
  * What a file holds: what readers see (the page cache) and what is durable.
@@ -59,7 +59,7 @@ export class Inode {
       }
       at += piece.length;
     }
-    this.#soil(offset + from, offset + to);
+    this.#markDirty(offset + from, offset + to);
   }
 
   truncate(size: number): void {
@@ -69,7 +69,7 @@ export class Inode {
   /** All that was written is durable. */
   sync(): void {
     if (this.#durableSize !== this.#size) {
-      this.#durable = resized(this.#durable, this.#durableSize, this.#size);
+      this.#durable = resizeBuffer(this.#durable, this.#durableSize, this.#size);
       this.#durableSize = this.#size;
     }
     const to = Math.min(this.#dirtyTo, Math.ceil(this.#size / SECTOR_BYTES));
@@ -81,7 +81,7 @@ export class Inode {
       const end = Math.min(this.#size, sector * SECTOR_BYTES);
       this.#durable.set(this.#content.subarray(start, end), start);
     }
-    this.forget();
+    this.clearDirty();
   }
 
   /** The sectors from `start` to `end` are durable, and so is the size that is needed to read them. Others stay dirty. */
@@ -90,16 +90,16 @@ export class Inode {
     const to = Math.ceil(end / SECTOR_BYTES);
     const stop = Math.min(this.#size, to * SECTOR_BYTES);
     if (stop > this.#durableSize) {
-      this.#durable = resized(this.#durable, this.#durableSize, stop);
+      this.#durable = resizeBuffer(this.#durable, this.#durableSize, stop);
       this.#durableSize = stop;
     }
     if (stop > start) this.#durable.set(this.#content.subarray(from * SECTOR_BYTES, stop), from * SECTOR_BYTES);
-    if (from <= this.#dirtyFrom && to >= this.#dirtyTo) this.forget();
+    if (from <= this.#dirtyFrom && to >= this.#dirtyTo) this.clearDirty();
     else this.#dirty.fill(0, from, to);
   }
 
   /** As Linux does when a sync fails: all counts as written, and the next sync has nothing to do. */
-  forget(): void {
+  clearDirty(): void {
     if (this.#dirtyTo > 0) this.#dirty.fill(0, this.#dirtyFrom, this.#dirtyTo);
     this.#dirtyFrom = Number.POSITIVE_INFINITY;
     this.#dirtyTo = 0;
@@ -109,16 +109,16 @@ export class Inode {
   crash(random: SeededRandom): void {
     const size =
       this.#dirtyTo === 0 || (this.#size !== this.#durableSize && random.chance(0.5)) ? this.#durableSize : this.#size;
-    const left = new Uint8Array(size);
-    left.set(this.#durable.subarray(0, Math.min(size, this.#durableSize)));
+    const surviving = new Uint8Array(size);
+    surviving.set(this.#durable.subarray(0, Math.min(size, this.#durableSize)));
     for (let sector = this.#dirtyFrom; sector < this.#dirtyTo; sector++) {
       if (this.#dirty[sector] === 0 || !random.chance(0.5)) continue;
       const start = sector * SECTOR_BYTES;
       const end = Math.min(size, start + SECTOR_BYTES);
       // A sector that was cut off has no new bytes: its old ones stay where the old size stayed.
-      if (start < Math.min(size, this.#size)) left.set(this.#content.subarray(start, end), start);
+      if (start < Math.min(size, this.#size)) surviving.set(this.#content.subarray(start, end), start);
     }
-    this.#hold(left);
+    this.#setContent(surviving);
   }
 
   /** Changes what is on the medium and what readers see of it. */
@@ -130,10 +130,10 @@ export class Inode {
   /** Replaces all, durably. */
   place(content: Uint8Array): void {
     // Not slice: that of a Buffer is no copy.
-    this.#hold(new Uint8Array(content));
+    this.#setContent(new Uint8Array(content));
   }
 
-  #hold(content: Uint8Array): void {
+  #setContent(content: Uint8Array): void {
     this.#content = content;
     this.#durable = new Uint8Array(content);
     this.#size = content.length;
@@ -146,16 +146,16 @@ export class Inode {
   /** What is new or gone is dirty. */
   #resize(size: number): void {
     const old = this.#size;
-    this.#content = resized(this.#content, old, size);
+    this.#content = resizeBuffer(this.#content, old, size);
     this.#size = size;
-    this.#soil(Math.min(old, size), Math.max(old, size));
+    this.#markDirty(Math.min(old, size), Math.max(old, size));
   }
 
-  #soil(start: number, end: number): void {
+  #markDirty(start: number, end: number): void {
     if (end <= start) return;
     const from = Math.floor(start / SECTOR_BYTES);
     const to = Math.ceil(end / SECTOR_BYTES);
-    if (to > this.#dirty.length) this.#dirty = grown(this.#dirty, to, LEAST_CAPACITY / SECTOR_BYTES);
+    if (to > this.#dirty.length) this.#dirty = growBuffer(this.#dirty, to, MIN_CAPACITY / SECTOR_BYTES);
     this.#dirty.fill(1, from, to);
     this.#dirtyFrom = Math.min(this.#dirtyFrom, from);
     this.#dirtyTo = Math.max(this.#dirtyTo, to);
@@ -163,15 +163,17 @@ export class Inode {
 }
 
 /** `bytes` of a file whose size changes: zero from the smaller of both sizes on. */
-function resized(bytes: Uint8Array, old: number, size: number): Uint8Array {
-  if (size > bytes.length) return grown(bytes, size, LEAST_CAPACITY);
+function resizeBuffer(bytes: Uint8Array, old: number, size: number): Uint8Array {
+  if (size > bytes.length) return growBuffer(bytes, size, MIN_CAPACITY);
   if (size < old) bytes.fill(0, size, old);
   return bytes;
 }
 
 /** By far, so that appending copies each byte but a few times. */
-function grown(bytes: Uint8Array, size: number, least: number): Uint8Array {
-  const larger = new Uint8Array(Math.max(size, bytes.length * (bytes.length < MANY_BYTES ? 4 : 2), least));
+function growBuffer(bytes: Uint8Array, size: number, minCapacity: number): Uint8Array {
+  const larger = new Uint8Array(
+    Math.max(size, bytes.length * (bytes.length < LARGE_BUFFER_BYTES ? 4 : 2), minCapacity),
+  );
   larger.set(bytes);
   return larger;
 }

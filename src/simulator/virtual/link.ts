@@ -8,7 +8,7 @@ export interface LinkDefaults {
 }
 
 /** Something that is on its way, until it arrives. */
-export abstract class Crossing implements Action {
+export abstract class InTransit implements Action {
   readonly link: Link;
   arrival: number;
 
@@ -20,12 +20,12 @@ export abstract class Crossing implements Action {
   abstract fire(): void;
 
   /** It arrives earlier than it would have. */
-  hurry(arrival: number): void {
+  expedite(arrival: number): void {
     this.arrival = arrival;
   }
 }
 
-class Errand extends Crossing {
+class ControlPacket extends InTransit {
   readonly #action: Action;
 
   constructor(link: Link, arrival: number, action: Action) {
@@ -47,18 +47,18 @@ export class Link {
   readonly random: SeededRandom;
   readonly #timeline: Timeline;
   readonly #defaults: LinkDefaults;
-  readonly #opened: () => void;
+  readonly #onUnblocked: () => void;
   #bytesPerMs = Number.POSITIVE_INFINITY;
   #blocks = 0;
   /** When the last of the bytes before has left. */
   #freeAt = 0;
 
   /** @param opened called when bytes that were held up may go on. */
-  constructor(timeline: Timeline, random: SeededRandom, defaults: LinkDefaults, opened: () => void) {
+  constructor(timeline: Timeline, random: SeededRandom, defaults: LinkDefaults, onUnblocked: () => void) {
     this.#timeline = timeline;
     this.random = random;
     this.#defaults = defaults;
-    this.#opened = opened;
+    this.#onUnblocked = onUnblocked;
     this.minDelayMs = defaults.minDelayMs;
     this.maxDelayMs = defaults.maxDelayMs;
   }
@@ -71,7 +71,7 @@ export class Link {
   set bytesPerMs(rate: number) {
     const isCleared = rate === Number.POSITIVE_INFINITY && this.#freeAt > this.#timeline.now;
     this.#bytesPerMs = rate;
-    if (isCleared) this.#clear();
+    if (isCleared) this.#clearBacklog();
   }
 
   /** Nothing arrives: the sender's system holds it and tries again, as TCP does, for as long as it has patience. */
@@ -82,7 +82,7 @@ export class Link {
   set blocked(blocked: boolean) {
     const before = this.#blocks;
     this.#blocks = blocked ? Math.max(1, before) : 0;
-    if (before > 0 && this.#blocks === 0) this.#opened();
+    if (before > 0 && this.#blocks === 0) this.#onUnblocked();
   }
 
   /** Blocks once more: it is open again when each of these was taken back. */
@@ -105,30 +105,30 @@ export class Link {
   }
 
   /** All that waits on the line arrives soon: it is as wide as it was. */
-  #clear(): void {
+  #clearBacklog(): void {
     this.#freeAt = 0;
     const latest = this.#timeline.now + this.maxDelayMs;
     this.#timeline.reschedule((action) => {
-      if (!(action instanceof Crossing) || action.link !== this || action.arrival <= latest) return null;
-      action.hurry(latest);
+      if (!(action instanceof InTransit) || action.link !== this || action.arrival <= latest) return null;
+      action.expedite(latest);
       return latest;
     });
   }
 
   /** Sends next to nothing, and lets `action` happen so long after it has arrived. */
-  send(action: Action, laterMs = 0): void {
-    const arrival = this.arrivalOf(0) + laterMs;
-    this.#timeline.schedule(arrival, new Errand(this, arrival, action));
+  send(action: Action, extraDelayMs = 0): void {
+    const arrival = this.arrivalOf(0) + extraDelayMs;
+    this.#timeline.schedule(arrival, new ControlPacket(this, arrival, action));
   }
 
   /** When bytes that leave now arrive. They take their turn on the line. */
   arrivalOf(bytes: number): number {
-    let leaves = this.#timeline.now;
+    let departure = this.#timeline.now;
     if (this.bytesPerMs !== Number.POSITIVE_INFINITY) {
-      leaves = Math.max(leaves, this.#freeAt) + bytes / this.bytesPerMs;
-      this.#freeAt = leaves;
+      departure = Math.max(departure, this.#freeAt) + bytes / this.bytesPerMs;
+      this.#freeAt = departure;
     }
     const { minDelayMs, maxDelayMs } = this;
-    return leaves + (maxDelayMs > minDelayMs ? this.random.between(minDelayMs, maxDelayMs) : minDelayMs);
+    return departure + (maxDelayMs > minDelayMs ? this.random.between(minDelayMs, maxDelayMs) : minDelayMs);
   }
 }

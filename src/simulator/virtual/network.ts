@@ -30,11 +30,11 @@ export interface VirtualNetworkOptions {
 export class VirtualNetwork implements PipeSystem {
   readonly timeline: Timeline;
   chunking: boolean;
-  cutRate: number = 1 / 8;
+  splitRate: number = 1 / 8;
   bufferBytes: number = 64 * 1024;
   tcpTimeoutMs = 15_000;
   retransmitMs = 400;
-  readonly stuck: Set<Pipe> = new Set();
+  readonly stalledPipes: Set<Pipe> = new Set();
   readonly #seed: number;
   readonly #defaults: LinkDefaults;
   readonly #hosts = new Map<string, VirtualHost>();
@@ -84,21 +84,21 @@ export class VirtualNetwork implements PipeSystem {
   }
 
   /** Puts both ways between two hosts as they were in the beginning. */
-  heal(one: string, other: string): void {
-    this.link(one, other).heal();
-    this.link(other, one).heal();
+  heal(hostA: string, hostB: string): void {
+    this.link(hostA, hostB).heal();
+    this.link(hostB, hostA).heal();
   }
 
   /** Breaks all connections between two hosts. */
-  reset(one: string, other: string): void {
-    const { connections } = this.host(one);
-    for (const connection of connections) if (connection.peerHost.name === other) connection.reset();
+  reset(hostA: string, hostB: string): void {
+    const { connections } = this.host(hostA);
+    for (const connection of connections) if (connection.peerHost.name === hostB) connection.reset();
   }
 
   /** All connections between two hosts pass nothing on any more, and nobody is told; new ones do. */
-  forget(one: string, other: string): void {
-    const { connections } = this.host(one);
-    for (const connection of connections) if (connection.peerHost.name === other) connection.forget();
+  blackhole(hostA: string, hostB: string): void {
+    const { connections } = this.host(hostA);
+    for (const connection of connections) if (connection.peerHost.name === hostB) connection.blackhole();
   }
 
   /** The network as one process on a host sees it, which has power from now on. A host may have several processes. */
@@ -117,7 +117,7 @@ export class VirtualNetwork implements PipeSystem {
   powerOff(name: string): void {
     const host = this.host(name);
     host.powerOff();
-    for (const pipe of this.stuck) if (pipe.leaves(host)) pipe.drop();
+    for (const pipe of this.stalledPipes) if (pipe.isFrom(host)) pipe.drop();
   }
 
   join(pieces: readonly Uint8Array[]): Uint8Array {
@@ -146,18 +146,18 @@ export class VirtualNetwork implements PipeSystem {
   #connect(from: VirtualHost, process: VirtualProcess, address: Address, timeoutMs: number): Promise<Connection> {
     const to = isLoopback(address.host) ? from : this.#hosts.get(address.host);
     if (to === undefined) {
-      const problem = new Error(`ENOTFOUND: there is no host ${address.host}`);
-      return Promise.reject(Object.assign(problem, { code: "ENOTFOUND" }));
+      const error = new Error(`ENOTFOUND: there is no host ${address.host}`);
+      return Promise.reject(Object.assign(error, { code: "ENOTFOUND" }));
     }
-    const there = this.link(from.name, to.name);
-    const back = this.link(to.name, from.name);
-    return new Dial({ system: this, from, to, there, back, process, address, timeoutMs }).promise;
+    const forward = this.link(from.name, to.name);
+    const reverse = this.link(to.name, from.name);
+    return new Dial({ system: this, from, to, forward, reverse, process, address, timeoutMs }).promise;
   }
 
   /** Some way is open again, or a host is up. */
   #retry(): void {
     // As they are now: one that is still held up comes back to the end of the set.
-    const pipes = Array.from(this.stuck);
+    const pipes = Array.from(this.stalledPipes);
     for (const pipe of pipes) pipe.retry();
   }
 }

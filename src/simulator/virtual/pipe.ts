@@ -5,12 +5,12 @@
  *              (the process's)  at most `bufferBytes` that were not read and acknowledged
  */
 import type { Scheduled } from "../../environment.ts";
-import { Crossing, type Link } from "./link.ts";
+import { InTransit, type Link } from "./link.ts";
 import type { VirtualProcess } from "./process.ts";
 import type { Action, Timeline } from "./timeline.ts";
 
 /** `open`: the other end exists from then on. `end`: orderly; `reset`: not, and not sent again when it is lost. */
-type PacketKind = "open" | "data" | "end" | "reset";
+type PacketType = "open" | "data" | "end" | "reset";
 
 /** What both ends have of the systems they run on. */
 export interface PipeSystem {
@@ -18,7 +18,7 @@ export interface PipeSystem {
   /** Whether bytes arrive in other pieces than they were written in. */
   readonly chunking: boolean;
   /** Chance that what is left of a chunk is cut once more. */
-  readonly cutRate: number;
+  readonly splitRate: number;
   /** Bytes that a connection may have under way in one direction. */
   readonly bufferBytes: number;
   /** A connection breaks when bytes got no answer for so long. */
@@ -26,7 +26,7 @@ export interface PipeSystem {
   /** The longest time from the opening of a way until bytes that were held up are sent again. */
   readonly retransmitMs: number;
   /** Pipes that wait for a way to open. */
-  readonly stuck: Set<Pipe>;
+  readonly stalledPipes: Set<Pipe>;
   /** A copy of the pieces in one. */
   join(pieces: readonly Uint8Array[]): Uint8Array;
 }
@@ -37,18 +37,18 @@ export interface PipeEnd {
   readonly process: VirtualProcess;
   readonly closed: boolean;
   /** Of the receiving end. */
-  opened(): void;
-  arrived(chunk: Uint8Array): void;
-  ended(): void;
+  handleOpen(): void;
+  handleData(chunk: Uint8Array): void;
+  handleEnd(): void;
   /** Of the sending end. */
-  drained(): void;
+  handleDrain(): void;
   /** Of either. */
   fail(code: "ECONNRESET" | "ETIMEDOUT"): void;
 }
 
 /** What a clogged line carries at a time: there bytes trickle in, as they do where packets have a size. */
 const SEGMENT_BYTES = 1460;
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 export class Pipe implements Action {
   readonly link: Link;
@@ -56,7 +56,7 @@ export class Pipe implements Action {
   readonly #from: PipeEnd;
   readonly #to: PipeEnd;
   /** The way back, for what says that bytes were read. */
-  readonly #back: Link;
+  readonly #reverse: Link;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   /** Taken by the system and not yet acknowledged. */
@@ -68,24 +68,24 @@ export class Pipe implements Action {
   #held: Packet[] = [];
   /** Acknowledgements that could not arrive, and those on their way. */
   #heldAcks = 0;
-  #acksUnderWay = 0;
+  #acksInFlight = 0;
   /** The other end is gone and could not say so. */
-  #unanswered = false;
+  #isResetHeld = false;
   /** The sender's system knows nothing of it any more, so that nothing is sent again. */
   #isDropped = false;
   /** Something got lost for good: what comes behind it must not arrive. */
-  #isTorn = false;
+  #hasGap = false;
   /** `#held` is being sent again. */
-  #releasing = false;
+  #isRetransmitting = false;
   #heldSince = 0;
-  #patience: Scheduled | null = null;
+  #timeout: Scheduled | null = null;
 
-  constructor(system: PipeSystem, from: PipeEnd, to: PipeEnd, link: Link, back: Link) {
+  constructor(system: PipeSystem, from: PipeEnd, to: PipeEnd, link: Link, reverse: Link) {
     this.#system = system;
     this.#from = from;
     this.#to = to;
     this.link = link;
-    this.#back = back;
+    this.#reverse = reverse;
   }
 
   /** Bytes that the system has not taken. */
@@ -94,7 +94,7 @@ export class Pipe implements Action {
   }
 
   /** Whether it is a host's to send on it. */
-  leaves(host: PipeEnd["host"]): boolean {
+  isFrom(host: PipeEnd["host"]): boolean {
     return this.#from.host === host;
   }
 
@@ -103,21 +103,21 @@ export class Pipe implements Action {
     for (const piece of pieces) bytes += piece.length;
     if (bytes === 0) return this.#queuedBytes;
     if (this.#queuedBytes === 0 && bytes <= this.#system.bufferBytes - this.#unacknowledged) {
-      this.#carry(this.#system.join(pieces));
+      this.#transmit(this.#system.join(pieces));
       return 0;
     }
     for (const piece of pieces) if (piece.length > 0) this.#queue.push(piece);
     this.#queuedBytes += bytes;
-    this.#fillSystem();
+    this.#fillKernelBuffer();
     return this.#queuedBytes;
   }
 
   /** Behind all that is under way. A reset that can't leave now is lost, and all that waits with it. */
-  close(kind: "end" | "reset"): void {
+  close(type: "end" | "reset"): void {
     this.#queue = [];
     this.#queuedBytes = 0;
-    if (kind === "reset" && (this.#isObstructed || this.#held.length > 0)) this.drop();
-    else this.#send(kind, NOTHING);
+    if (type === "reset" && (this.#isObstructed || this.#held.length > 0)) this.drop();
+    else this.#send(type, NO_BYTES);
   }
 
   /** The sender's system forgets it. What is on its way arrives, but nothing behind what was held up. */
@@ -125,106 +125,106 @@ export class Pipe implements Action {
     this.#queue = [];
     this.#queuedBytes = 0;
     this.#isDropped = true;
-    this.#isTorn ||= this.#held.length > 0;
+    this.#hasGap ||= this.#held.length > 0;
     this.#held = [];
     this.#heldAcks = 0;
-    this.#unanswered = false;
-    this.#calm();
+    this.#isResetHeld = false;
+    this.#cancelTimeout();
   }
 
   /** The first packet: the other end is told of the connection. */
   open(): void {
-    this.#send("open", NOTHING);
+    this.#send("open", NO_BYTES);
   }
 
   /** So many bytes were read by the other end. */
-  consumed(bytes: number): void {
-    if (this.#back.blocked) {
+  acknowledge(bytes: number): void {
+    if (this.#reverse.blocked) {
       this.#heldAcks += bytes;
-      this.#worry();
+      this.#startTimeout();
     } else if (this.#queuedBytes === 0) {
       this.#unacknowledged -= bytes;
     } else {
-      if (this.#acksUnderWay === 0) {
-        this.#back.send({ fire: () => this.#from.process.enter(() => this.#acknowledged()) });
+      if (this.#acksInFlight === 0) {
+        this.#reverse.send({ fire: () => this.#from.process.enter(() => this.#handleAck()) });
       }
-      this.#acksUnderWay += bytes;
+      this.#acksInFlight += bytes;
     }
   }
 
   /** Bytes came to an end that is gone: its system answers with a reset, if that gets through. */
-  bounced(): void {
+  respondWithReset(): void {
     if (this.#from.closed) return;
-    if (this.#back.blocked) {
-      this.#unanswered = true;
-      this.#worry();
+    if (this.#reverse.blocked) {
+      this.#isResetHeld = true;
+      this.#startTimeout();
     } else {
-      this.#back.send({ fire: () => this.#from.fail("ECONNRESET") });
+      this.#reverse.send({ fire: () => this.#from.fail("ECONNRESET") });
     }
   }
 
   /** A packet is through, in the order of sending, unless it got lost on the way: then it and all behind it wait. */
   arrive(packet: Packet): void {
     if (this.#tail === packet) this.#tail = null;
-    const isThrough = !packet.isLost && !this.#isObstructed && this.#held.length === 0;
+    const isDeliverable = !packet.isLost && !this.#isObstructed && this.#held.length === 0;
     if (this.#isDropped) {
-      this.#isTorn ||= !isThrough;
-      if (!this.#isTorn) this.#deliver(packet);
+      this.#hasGap ||= !isDeliverable;
+      if (!this.#hasGap) this.#deliver(packet);
       return;
     }
-    if (isThrough) {
+    if (isDeliverable) {
       this.#deliver(packet);
       return;
     }
     this.#held.push(packet);
-    this.#worry();
-    if (!this.#isObstructed) this.#release();
+    this.#startTimeout();
+    if (!this.#isObstructed) this.#scheduleRetransmit();
   }
 
   /** The line is clogged no more: all that is under way arrives by then. */
-  hurried(latest: number): void {
+  setLastArrival(latest: number): void {
     this.#lastArrival = latest;
   }
 
   /** A way may be open again. */
   retry(): void {
-    if (this.#heldAcks > 0 && !this.#back.blocked) {
+    if (this.#heldAcks > 0 && !this.#reverse.blocked) {
       const acks = this.#heldAcks;
       this.#heldAcks = 0;
-      this.consumed(acks);
+      this.acknowledge(acks);
     }
-    if (this.#unanswered && !this.#back.blocked) {
-      this.#unanswered = false;
-      this.bounced();
+    if (this.#isResetHeld && !this.#reverse.blocked) {
+      this.#isResetHeld = false;
+      this.respondWithReset();
     }
-    if (this.#held.length > 0 && !this.#isObstructed) this.#release();
-    if (!this.#isStuck) this.#calm();
+    if (this.#held.length > 0 && !this.#isObstructed) this.#scheduleRetransmit();
+    if (!this.#isStalled) this.#cancelTimeout();
   }
 
   /** The timeline's: what was held up arrives, one packet each time. */
   fire(): void {
-    this.#releasing = false;
+    this.#isRetransmitting = false;
     if (this.#isObstructed) return;
     const packet = this.#held.shift();
     if (this.#held.length > 0) {
-      this.#releasing = true;
+      this.#isRetransmitting = true;
       this.#system.timeline.schedule(this.#system.timeline.now, this);
     }
-    this.#calm();
-    if (this.#isStuck) this.#worry();
+    this.#cancelTimeout();
+    if (this.#isStalled) this.#startTimeout();
     if (packet !== undefined) this.#deliver(packet);
   }
 
   #deliver(packet: Packet): void {
-    switch (packet.kind) {
+    switch (packet.type) {
       case "open":
-        return this.#to.opened();
+        return this.#to.handleOpen();
       case "data":
-        return this.#to.arrived(
-          packet.more === null ? packet.bytes : this.#system.join([packet.bytes, ...packet.more]),
+        return this.#to.handleData(
+          packet.merged === null ? packet.bytes : this.#system.join([packet.bytes, ...packet.merged]),
         );
       case "end":
-        return this.#to.ended();
+        return this.#to.handleEnd();
       case "reset":
         return this.#to.fail("ECONNRESET");
     }
@@ -235,13 +235,13 @@ export class Pipe implements Action {
   }
 
   /** Hands over to the system what fits. */
-  #fillSystem(): void {
+  #fillKernelBuffer(): void {
     const system = this.#system;
     for (;;) {
       const bytes = Math.min(this.#queuedBytes, system.bufferBytes - this.#unacknowledged);
       if (bytes <= 0) return;
       this.#queuedBytes -= bytes;
-      this.#carry(system.join(this.#dequeue(bytes)));
+      this.#transmit(system.join(this.#dequeue(bytes)));
     }
   }
 
@@ -261,11 +261,11 @@ export class Pipe implements Action {
     return taken;
   }
 
-  #carry(chunk: Uint8Array): void {
+  #transmit(chunk: Uint8Array): void {
     this.#unacknowledged += chunk.length;
     let rest = chunk;
     for (;;) {
-      const size = this.#cut(rest.length);
+      const size = this.#nextPacketSize(rest.length);
       if (size === rest.length) break;
       this.#send("data", rest.subarray(0, size));
       rest = rest.subarray(size);
@@ -274,82 +274,82 @@ export class Pipe implements Action {
   }
 
   /** How many of so many bytes travel together. */
-  #cut(bytes: number): number {
-    const { chunking, cutRate } = this.#system;
+  #nextPacketSize(bytes: number): number {
+    const { chunking, splitRate } = this.#system;
     const { random, bytesPerMs } = this.link;
-    if (bytes > 1 && chunking && random.chance(cutRate)) return 1 + random.below(bytes - 1);
+    if (bytes > 1 && chunking && random.chance(splitRate)) return 1 + random.below(bytes - 1);
     return bytesPerMs === Number.POSITIVE_INFINITY ? bytes : Math.min(bytes, SEGMENT_BYTES);
   }
 
-  #send(kind: PacketKind, bytes: Uint8Array): void {
+  #send(type: PacketType, bytes: Uint8Array): void {
     const arrival = this.link.arrivalOf(bytes.length);
     const tail = this.#tail;
     const isLost = this.#isObstructed;
-    if (arrival <= this.#lastArrival && kind === "data" && tail?.kind === "data" && tail.isLost === isLost) {
+    if (arrival <= this.#lastArrival && type === "data" && tail?.type === "data" && tail.isLost === isLost) {
       // It would overtake, so it has to wait for what is before it; the other end then reads both at once.
-      if (tail.more === null) tail.more = [bytes];
-      else tail.more.push(bytes);
+      if (tail.merged === null) tail.merged = [bytes];
+      else tail.merged.push(bytes);
       return;
     }
     this.#lastArrival = Math.max(this.#lastArrival, arrival);
-    this.#tail = new Packet(this, this.#lastArrival, kind, bytes, isLost);
+    this.#tail = new Packet(this, this.#lastArrival, type, bytes, isLost);
     this.#system.timeline.schedule(this.#lastArrival, this.#tail);
   }
 
-  #acknowledged(): void {
-    this.#unacknowledged -= this.#acksUnderWay;
-    this.#acksUnderWay = 0;
+  #handleAck(): void {
+    this.#unacknowledged -= this.#acksInFlight;
+    this.#acksInFlight = 0;
     if (this.#queuedBytes === 0) return;
-    this.#fillSystem();
-    if (this.#queuedBytes === 0) this.#from.drained();
+    this.#fillKernelBuffer();
+    if (this.#queuedBytes === 0) this.#from.handleDrain();
   }
 
   /** Sends again, some time after the way has opened: TCP tries less often the longer it gets no answer. */
-  #release(): void {
-    if (this.#releasing) return;
-    this.#releasing = true;
+  #scheduleRetransmit(): void {
+    if (this.#isRetransmitting) return;
+    this.#isRetransmitting = true;
     const { timeline, retransmitMs } = this.#system;
     const wait = Math.min(retransmitMs, timeline.now - this.#heldSince) * this.link.random.fraction();
     this.link.send(this, wait);
   }
 
   /** Something gets no answer: patience begins to run out. */
-  #worry(): void {
-    if (this.#patience !== null) return;
-    const { timeline, tcpTimeoutMs, stuck } = this.#system;
-    stuck.add(this);
+  #startTimeout(): void {
+    if (this.#timeout !== null) return;
+    const { timeline, tcpTimeoutMs, stalledPipes } = this.#system;
+    stalledPipes.add(this);
     this.#heldSince = timeline.now;
-    this.#patience = timeline.at(timeline.now + tcpTimeoutMs, () => {
+    this.#timeout = timeline.at(timeline.now + tcpTimeoutMs, () => {
       this.drop();
       this.#from.fail("ETIMEDOUT");
     });
   }
 
-  get #isStuck(): boolean {
-    return this.#held.length > 0 || this.#heldAcks > 0 || this.#unanswered;
+  get #isStalled(): boolean {
+    return this.#held.length > 0 || this.#heldAcks > 0 || this.#isResetHeld;
   }
 
-  #calm(): void {
-    if (this.#patience === null) return;
-    this.#patience.cancel();
-    this.#patience = null;
-    this.#system.stuck.delete(this);
+  #cancelTimeout(): void {
+    if (this.#timeout === null) return;
+    this.#timeout.cancel();
+    this.#timeout = null;
+    this.#system.stalledPipes.delete(this);
   }
 }
 
-class Packet extends Crossing {
-  readonly kind: PacketKind;
+class Packet extends InTransit {
+  readonly type: PacketType;
   readonly bytes: Uint8Array;
   /** The way was blocked when it left. */
   readonly isLost: boolean;
   /** What caught up with it on the way. */
-  more: Uint8Array[] | null = null;
+  merged: Uint8Array[] | null = null;
   readonly #pipe: Pipe;
 
-  constructor(pipe: Pipe, arrival: number, kind: PacketKind, bytes: Uint8Array, isLost: boolean) {
+  constructor(pipe: Pipe, arrival: number, type: PacketType, bytes: Uint8Array, isLost: boolean) {
     super(pipe.link, arrival);
     this.#pipe = pipe;
-    this.kind = kind;
+    this.type = type;
     this.bytes = bytes;
     this.isLost = isLost;
   }
@@ -358,8 +358,8 @@ class Packet extends Crossing {
     this.#pipe.arrive(this);
   }
 
-  override hurry(arrival: number): void {
-    super.hurry(arrival);
-    this.#pipe.hurried(arrival);
+  override expedite(arrival: number): void {
+    super.expedite(arrival);
+    this.#pipe.setLastArrival(arrival);
   }
 }

@@ -4,10 +4,10 @@ import { VirtualProcess } from "./process.ts";
 import { settle } from "./testing/settle.ts";
 import { Timeline } from "./timeline.ts";
 
-function processOn(timeline: Timeline): { process: VirtualProcess; seen: string[]; enter: (what: string) => void } {
+function processOn(timeline: Timeline): { process: VirtualProcess; seen: string[]; enter: (label: string) => void } {
   const process = new VirtualProcess(timeline);
   const seen: string[] = [];
-  return { process, seen, enter: (what) => process.enter(() => seen.push(what)) };
+  return { process, seen, enter: (label) => process.enter(() => seen.push(label)) };
 }
 
 test("a paused process hears later what came, in order, and what comes meanwhile behind it", async () => {

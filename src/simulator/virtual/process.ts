@@ -28,13 +28,13 @@ export class VirtualProcess implements Action {
   }
 
   /** Whether `enter` runs at once. */
-  get listening(): boolean {
+  get isRunnable(): boolean {
     return this.#state === "running" && this.#blockingCalls === 0 && this.#waiting.length === 0;
   }
 
   /** Dead: dropped. Paused: kept for later. Else run now. */
   enter(run: () => void): void {
-    if (this.listening) run();
+    if (this.isRunnable) run();
     else if (this.#state !== "dead") this.#waiting.push(run);
   }
 
@@ -46,7 +46,7 @@ export class VirtualProcess implements Action {
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";
-    this.#goOn();
+    this.#scheduleNext();
   }
 
   /** Its thread waits in a system call. Events are queued until `unblock`. */
@@ -59,7 +59,7 @@ export class VirtualProcess implements Action {
     if (this.#state === "dead") return;
     this.#blockingCalls--;
     this.#waiting.unshift(continuation);
-    this.#goOn();
+    this.#scheduleNext();
   }
 
   /** Ends it at once, as kill -9 does. */
@@ -82,11 +82,11 @@ export class VirtualProcess implements Action {
     this.#resuming = false;
     if (this.#state !== "running" || this.#blockingCalls > 0) return;
     const run = this.#waiting.shift();
-    this.#goOn();
+    this.#scheduleNext();
     run?.();
   }
 
-  #goOn(): void {
+  #scheduleNext(): void {
     if (this.#resuming || this.#waiting.length === 0) return;
     this.#resuming = true;
     this.#timeline.schedule(this.#timeline.now, this);

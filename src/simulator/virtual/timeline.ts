@@ -31,9 +31,9 @@ class Entry implements Scheduled {
 }
 
 /** So many events without any time passing are a loop that would never end. */
-const MOST_EVENTS_AT_ONCE = 100_000;
+const MAX_EVENTS_PER_INSTANT = 100_000;
 /** The queue is freed of cancelled events when it has grown to this, then to twice of what was left. */
-const LEAST_SWEEP = 1024;
+const MIN_SWEEP_SIZE = 1024;
 
 export class Timeline {
   readonly #settle: () => Promise<void>;
@@ -42,12 +42,12 @@ export class Timeline {
   #events = 0;
   /** A binary heap: the children of i are 2i+1 and 2i+2, none is due before its parent. */
   #heap: Entry[] = [];
-  #sweepAt = LEAST_SWEEP;
+  #sweepAt = MIN_SWEEP_SIZE;
   /** What is due at once, in order. All of the heap with the same time was scheduled before. */
-  #atOnce: Entry[] = [];
-  #atOnceHead = 0;
+  #immediate: Entry[] = [];
+  #immediateHead = 0;
   #running = false;
-  #eventsAtOnce = 0;
+  #eventsThisInstant = 0;
 
   /**
    * @param settle resolves when all promise work that an event set going is done, as between two turns of an event
@@ -82,7 +82,7 @@ export class Timeline {
     // A NaN would put the heap out of order without a word.
     assert(time <= this.#now, `an event cannot be scheduled at ${time}: give a time in milliseconds`);
     const entry = new Entry(this.#now, this.#order++, action);
-    this.#atOnce.push(entry);
+    this.#immediate.push(entry);
     return entry;
   }
 
@@ -103,7 +103,7 @@ export class Timeline {
         const action = this.#take(end);
         if (action === null) {
           this.#now = end;
-          this.#eventsAtOnce = 0;
+          this.#eventsThisInstant = 0;
           return until();
         }
         this.#events++;
@@ -126,24 +126,24 @@ export class Timeline {
       const time = entry.action === null ? null : timeOf(entry.action);
       if (time !== null) entry.time = time;
     }
-    for (let at = (heap.length >> 1) - 1; at >= 0; at--) this.#sink(heap[at] as Entry, at);
+    for (let at = (heap.length >> 1) - 1; at >= 0; at--) this.#siftDown(heap[at] as Entry, at);
   }
 
   /** The next action due by `end`, and sets the time to it; null: there is none. */
   #take(end: number): Action | null {
     for (;;) {
       const first = this.#heap[0];
-      const urgent = this.#atOnce[this.#atOnceHead];
-      if (first !== undefined && (urgent === undefined || first.time <= this.#now)) {
+      const immediate = this.#immediate[this.#immediateHead];
+      if (first !== undefined && (immediate === undefined || first.time <= this.#now)) {
         if (first.action !== null && first.time > end) return null;
         this.#pop();
         if (first.action !== null) return this.#begin(first, first.action);
-      } else if (urgent !== undefined) {
-        if (++this.#atOnceHead === this.#atOnce.length) {
-          this.#atOnce.length = 0;
-          this.#atOnceHead = 0;
+      } else if (immediate !== undefined) {
+        if (++this.#immediateHead === this.#immediate.length) {
+          this.#immediate.length = 0;
+          this.#immediateHead = 0;
         }
-        if (urgent.action !== null) return this.#begin(urgent, urgent.action);
+        if (immediate.action !== null) return this.#begin(immediate, immediate.action);
       } else {
         return null;
       }
@@ -154,12 +154,12 @@ export class Timeline {
     entry.action = null;
     if (entry.time > this.#now) {
       this.#now = entry.time;
-      this.#eventsAtOnce = 0;
+      this.#eventsThisInstant = 0;
     } else {
-      this.#eventsAtOnce++;
+      this.#eventsThisInstant++;
       assert(
-        this.#eventsAtOnce < MOST_EVENTS_AT_ONCE,
-        `${MOST_EVENTS_AT_ONCE} events at ${this.#now} ms: something schedules itself without letting time pass`,
+        this.#eventsThisInstant < MAX_EVENTS_PER_INSTANT,
+        `${MAX_EVENTS_PER_INSTANT} events at ${this.#now} ms: something schedules itself without letting time pass`,
       );
     }
     return action;
@@ -182,11 +182,11 @@ export class Timeline {
 
   #pop(): void {
     const last = this.#heap.pop();
-    if (last !== undefined && this.#heap.length > 0) this.#sink(last, 0);
+    if (last !== undefined && this.#heap.length > 0) this.#siftDown(last, 0);
   }
 
   /** Puts an entry where `parent` was, or below. */
-  #sink(entry: Entry, parent: number): void {
+  #siftDown(entry: Entry, parent: number): void {
     const heap = this.#heap;
     const size = heap.length;
     for (;;) {
@@ -205,8 +205,8 @@ export class Timeline {
   #sweep(): void {
     const heap = this.#heap.filter(({ action }) => action !== null);
     this.#heap = heap;
-    for (let at = (heap.length >> 1) - 1; at >= 0; at--) this.#sink(heap[at] as Entry, at);
-    this.#sweepAt = Math.max(LEAST_SWEEP, 2 * heap.length);
+    for (let at = (heap.length >> 1) - 1; at >= 0; at--) this.#siftDown(heap[at] as Entry, at);
+    this.#sweepAt = Math.max(MIN_SWEEP_SIZE, 2 * heap.length);
   }
 }
 

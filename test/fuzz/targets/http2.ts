@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Method } from "../../../src/shared/grpc/call.ts";
 import { GrpcClient } from "../../../src/shared/grpc/client/grpc-client.ts";
 import { encodeBlock } from "../../../src/shared/grpc/hpack/encoder.ts";
-import { Turn } from "../../../src/shared/grpc/http2/flush-scheduler.ts";
+import { FlushScheduler } from "../../../src/shared/grpc/http2/flush-scheduler.ts";
 import {
   ErrorCode,
   Flag,
@@ -20,7 +20,7 @@ import {
   windowUpdateFrame,
 } from "../../../src/shared/grpc/http2/frames.ts";
 import { Slab } from "../../../src/shared/grpc/http2/slab.ts";
-import { GrpcDoor } from "../../../src/shared/grpc/server.ts";
+import { GrpcServer } from "../../../src/shared/grpc/server.ts";
 import { ManualClock } from "../../../src/shared/grpc/testing/manual-clock.ts";
 import { TestWire } from "../../../src/shared/grpc/testing/test-wire.ts";
 import { chunks, concat, type Parser, type Target } from "../target.ts";
@@ -58,12 +58,12 @@ class InspectedWire extends TestWire {
   /** Delivers the input and closes. Returns false after a connection error. */
   play(greeting: Uint8Array, input: Buffer): boolean {
     const options = input[1] ?? 0;
-    if ((options & NO_GREETING) === 0) this.arrive(greeting);
-    for (const chunk of chunks(input.subarray(2), input[0])) this.arrive(chunk);
-    if ((options & FIRE_TIMERS) === 0) clock.turn();
+    if ((options & NO_GREETING) === 0) this.receive(greeting);
+    for (const chunk of chunks(input.subarray(2), input[0])) this.receive(chunk);
+    if ((options & FIRE_TIMERS) === 0) clock.runImmediates();
     else clock.advance(20_000);
     this.destroy();
-    clock.turn();
+    clock.runImmediates();
     if (this.#goAway === null) return true;
     const code = uint32At(this.#goAway, 4);
     if (code === ErrorCode.internalError) throw new Error(new TextDecoder().decode(this.#goAway.subarray(8)));
@@ -115,7 +115,7 @@ const methods: Method[] = [
   },
 ];
 const budget = { burst: 4, perSecond: 1 };
-const grpcServer = new GrpcDoor({
+const grpcServer = new GrpcServer({
   clock,
   methods,
   maxReceiveBytes: MAX_MESSAGE_BYTES,
@@ -164,14 +164,14 @@ const server: Parser = {
 const ignore = (): void => undefined;
 const CLIENT_OPTIONS = {
   clock,
-  context: { slab: new Slab(), turn: new Turn(clock) },
+  context: { slab: new Slab(), flushScheduler: new FlushScheduler(clock) },
   scheme: "http",
   authority: "a",
   maxMessageBytes: MAX_MESSAGE_BYTES,
   keepaliveTimeMs: 10_000,
   keepaliveTimeoutMs: 5_000,
-  greeted: ignore,
-  over: ignore,
+  onReady: ignore,
+  onShutdown: ignore,
 } as const;
 
 const client: Parser = {

@@ -8,10 +8,10 @@ import { mix } from "../../../src/server/persistence/checksum.ts";
 import { decodeIdentity, encodeIdentity } from "../../../src/server/persistence/identity.ts";
 import {
   type LogRecord,
-  placeSeed,
   RecordType,
   recordBytes,
   recordHeaderBytes,
+  seedAtOffset,
 } from "../../../src/server/persistence/record.ts";
 import { recoverLog } from "../../../src/server/persistence/recover.ts";
 import {
@@ -80,7 +80,7 @@ function repair(file: Buffer, previousChain: number): number {
     if (isCommit)
       for (const [n, value] of [digest, chain, records, at - start].entries())
         file.writeUInt32LE(value, dataAt + 4 * n);
-    const seed = placeSeed(fileSeed, at);
+    const seed = seedAtOffset(fileSeed, at);
     const dataSum = sum(dataAt, length, seed);
     file.writeUInt32LE(dataSum, at + 4);
     const headerSum = sum(at + 4, recordHeaderBytes - 4, seed);
@@ -125,7 +125,7 @@ const recovery: Parser = {
       snapshots: new Map(index === 0 ? [] : [[0, { index, epoch: 1, membership: MEMBERSHIP }]]),
       repairable: hasPeers !== 0,
     });
-    return log.groups.size > 0 && !log.unknown.untrusted;
+    return log.groups.size > 0 && !log.emptyGroup.untrusted;
   },
   declares: hasCode("DATA_CORRUPT"),
 };

@@ -4,8 +4,8 @@ import { crc32 } from "../../../src/server/peers/checksum.ts";
 import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING } from "../../../src/server/peers/frame.ts";
 import * as handshake from "../../../src/server/peers/handshake.ts";
 import { FrameKind, type Transport } from "../../../src/server/peers/transport.ts";
-import { decodeForward, encodeBatch, forwardHeader } from "../../../src/server/replica/batch.ts";
-import { Operation, Requests } from "../../../src/server/replica/peer-rpc.ts";
+import { decodeForward, encodeBatch, encodeForwardHeader } from "../../../src/server/replica/batch.ts";
+import { Operation, PeerRpc } from "../../../src/server/replica/peer-rpc.ts";
 import {
   AckState,
   decodeAck,
@@ -59,7 +59,7 @@ const greeting: Parser = {
     return [
       handshake.encodeHello(hello, crc32),
       handshake.encodeHello({ ...hello, addresses: [{ host: "a", port: 1 }], bootstrapId: 4n }, crc32),
-      handshake.encodeAnswer(handshake.answerTo(hello, LOCAL), crc32),
+      handshake.encodeHandshakeResponse(handshake.respondToHello(hello, LOCAL), crc32),
     ].map((bytes) => concat([0, 0], bytes));
   },
   parse(input) {
@@ -67,27 +67,27 @@ const greeting: Parser = {
     const end = 10 + (bytes[8] ?? 0);
     if (end + 4 <= bytes.length) bytes.writeUInt32LE(crc32(bytes.subarray(0, end), 0), end);
     damage(bytes, input[1]);
-    const reader = new handshake.GreetingReader(crc32);
+    const reader = new handshake.HandshakeReader(crc32);
     for (const chunk of chunks(bytes, input[0])) {
       const progress = reader.push(chunk);
-      if (progress.is === "foreign") break;
-      if (progress.is === "incomplete") continue;
+      if (progress.type === "foreign") break;
+      if (progress.type === "incomplete") continue;
       const hello = handshake.decodeHello(progress.body);
-      const answer = handshake.decodeAnswer(progress.body);
-      if (hello !== null) handshake.answerTo(hello, LOCAL);
-      if (answer !== null) handshake.answerProblem(answer, LOCAL, 1n);
+      const answer = handshake.decodeHandshakeResponse(progress.body);
+      if (hello !== null) handshake.respondToHello(hello, LOCAL);
+      if (answer !== null) handshake.validateResponse(answer, LOCAL, 1n);
       return hello ?? answer;
     }
     return null;
   },
 };
 
-function requests(sent: Uint8Array[]): Requests {
+function requests(sent: Uint8Array[]): PeerRpc {
   const transport: Pick<Transport, "send" | "flush"> = {
     send: (_to, _group, _kind, pieces) => sent.push(...pieces) > 0,
     flush: () => undefined,
   };
-  return new Requests(
+  return new PeerRpc(
     { environment: { clock: new ManualClock() }, transport: transport as Transport, group: 0 },
     new Map(),
   );
@@ -98,13 +98,13 @@ const response: Parser = {
   seeds() {
     // A request for operation 1 has the layout of a successful response.
     const sent: Uint8Array[] = [];
-    void requests(sent).ask(2n, Operation.renewLease, { code: "X", status: 5, message: { toString: 1 } }, 1);
+    void requests(sent).call(2n, Operation.renewLease, { code: "X", status: 5, message: { toString: 1 } }, 1);
     return sent;
   },
   parse(input) {
     const follower = requests([]);
-    const outcome = follower.ask(2n, Operation.renewLease, null, 1);
-    follower.response(2n, input);
+    const outcome = follower.call(2n, Operation.renewLease, null, 1);
+    follower.handleResponse(2n, input);
     follower.stop();
     return outcome;
   },
@@ -126,7 +126,7 @@ export const target: Target = {
     response,
     {
       name: "forwarded batch",
-      seeds: () => [concat(forwardHeader(1, BATCH), encodeBatch(BATCH, [content, content]))],
+      seeds: () => [concat(encodeForwardHeader(1, BATCH), encodeBatch(BATCH, [content, content]))],
       parse: decodeForward,
     },
     {

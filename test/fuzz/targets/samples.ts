@@ -4,9 +4,9 @@ import { AuthOperation } from "../../../src/server/state-machine/auth/change.ts"
 import type { Command } from "../../../src/server/state-machine/command.ts";
 import type { Member } from "../../../src/server/state-machine/members.ts";
 import {
+  DEFAULT_COMPARE,
+  DEFAULT_PUT,
   deleteOp,
-  NO_COMPARE,
-  NO_PUT,
   putOp,
   rangeOp,
   txnOp,
@@ -17,7 +17,7 @@ export const MEMBERSHIP: Membership = createMembership([1n, 2n]);
 export const MEMBER: Member = { id: 1n, name: "a", peerUrls: ["p"], clientUrls: ["c"], isLearner: true };
 
 export const TXN: TxnRequest = {
-  compare: [{ ...NO_COMPARE, version: 1 }],
+  compare: [{ ...DEFAULT_COMPARE, version: 1 }],
   success: [putOp({ value: "w" }), txnOp({ success: [putOp({ key: "m", lease: 7n })] })],
   failure: [rangeOp({ limit: 1 }), deleteOp({})],
 };
@@ -25,7 +25,7 @@ export const TXN: TxnRequest = {
 /** Every kind of command, in an order in which they can be applied. */
 export const COMMANDS: readonly Command[] = [
   { type: "leaseGrant", id: 7n, ttl: 60 },
-  { type: "put", request: { ...NO_PUT, value: "v", lease: 7n } },
+  { type: "put", request: { ...DEFAULT_PUT, value: "v", lease: 7n } },
   { type: "txn", request: TXN },
   { type: "deleteRange", request: { key: "k", rangeEnd: "l", prevKv: true } },
   { type: "compact", revision: 3 },

@@ -30,7 +30,7 @@ const image: Parser = {
     // A state that was accepted must be usable.
     const driver = new Driver(loader.finish());
     driver.range({});
-    driver.told(Math.max(1, driver.keyspace.compactRevision));
+    driver.changesFrom(Math.max(1, driver.keyspace.compactRevision));
   },
   declares: hasCode("SNAPSHOT_DAMAGED", "SNAPSHOT_VERSION"),
 };

@@ -1,6 +1,12 @@
-import { authorOf, decodeCommand, encodeCommand, kindOf, signed } from "../../../src/server/state-machine/command.ts";
+import {
+  decodeCommand,
+  encodeCommand,
+  kindOf,
+  principalOf,
+  signed,
+} from "../../../src/server/state-machine/command.ts";
 import { decodeMemberContext, encodeMemberContext } from "../../../src/server/state-machine/members.ts";
-import { NO_PUT } from "../../../src/server/state-machine/testing/driver.ts";
+import { DEFAULT_PUT } from "../../../src/server/state-machine/testing/driver.ts";
 import type { TxnResult, WatchResponse } from "../../../src/shared/wire/kv.ts";
 import * as codec from "../../../src/shared/wire/kv-codec.ts";
 import { NO_RANGE } from "../../../src/shared/wire/request-codec.ts";
@@ -41,7 +47,7 @@ export const target: Target = {
   maxInputBytes: 160,
   parsers: [
     message(codec.decodeRangeRequest, codec.encodeRangeRequest({ ...NO_RANGE, key: "a", rangeEnd: "b", limit: -1 })),
-    message(codec.decodePutRequest, codec.encodePutRequest({ ...NO_PUT, value: "v", lease: -1n })),
+    message(codec.decodePutRequest, codec.encodePutRequest({ ...DEFAULT_PUT, value: "v", lease: -1n })),
     message(codec.decodeDeleteRangeRequest, codec.encodeDeleteRangeRequest({ key: "a", rangeEnd: "b", prevKv: true })),
     message(codec.decodeTxnRequest, codec.encodeTxnRequest(TXN)),
     message(codec.decodeCompactionRequest, codec.encodeCompactionRequest({ revision: 2, physical: true })),
@@ -56,7 +62,7 @@ export const target: Target = {
     {
       name: "log command",
       seeds: () => COMMANDS.map(encodeCommand).flatMap((command) => [command, signed("u", command)]),
-      parse: (input) => [kindOf(input), authorOf(input), decodeCommand(input)],
+      parse: (input) => [kindOf(input), principalOf(input), decodeCommand(input)],
       declares: hasCode("MALFORMED_COMMAND", "TXN_TOO_DEEP", "MALFORMED_REQUEST"),
     },
     {

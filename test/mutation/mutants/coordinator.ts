@@ -1,7 +1,7 @@
 /** Transactions over several places as programs run them, and sagas: decisions, take-overs, locks, compensations. */
 
-import type { HabitatName } from "../fault-profiles.ts";
-import type { Defect, Patch } from "../mutant.ts";
+import type { ProfileName } from "../fault-profiles.ts";
+import type { Mutant, Patch } from "../mutant.ts";
 import { threePhase } from "./three-phase.ts";
 
 const run = "src/client/transactions/coordinator/two-phase-run.ts";
@@ -17,24 +17,24 @@ const paxosCommit = "Gray, Lamport, Consensus on Transaction Commit (2006)";
 const sagas = "Garcia-Molina, Salem, Sagas (1987)";
 const tcc = "the three faults of TCC, as Seata and DTM describe them";
 
-function defect(
-  habitat: HabitatName,
+function mutant(
+  profile: ProfileName,
   name: string,
-  what: string,
+  description: string,
   source: string,
   ...patches: readonly Patch[]
-): Defect {
-  return { name, room: "transactions", what, source, engine: "any", habitat, patches };
+): Mutant {
+  return { name, module: "transactions", description, source, engine: "any", profile, patches };
 }
 
 /** One safety and one liveness defect of the three-phase state machines, planted under the production client as well. */
 const simulatedThreePhase = threePhase
   .filter(({ name }) => name === "three-phase-classic-termination" || name === "three-phase-needs-all")
-  .map((one): Defect => ({ ...one, name: `${one.name}-simulated`, habitat: "three-phase" }));
+  .map((original): Mutant => ({ ...original, name: `${original.name}-simulated`, profile: "three-phase" }));
 
-export const coordinator: readonly Defect[] = [
+export const coordinator: readonly Mutant[] = [
   ...simulatedThreePhase,
-  defect(
+  mutant(
     "lost sessions",
     "decision-told-before-stored",
     "Participants are told to commit while the decision is on its way to the store: when its process dies, others abort the rest.",
@@ -45,7 +45,7 @@ export const coordinator: readonly Defect[] = [
       replacement: "        if (effect.forced) void this.#force(effect.record).catch(() => undefined);",
     },
   ),
-  defect(
+  mutant(
     "lost sessions",
     "living-owner-taken-over",
     "A slot is taken over though its owner lives, which does not look at it before it decides: some places commit, others abort.",
@@ -57,7 +57,7 @@ export const coordinator: readonly Defect[] = [
       replacement: "        compare: [],\n        success: [putOp(this.key, value)],",
     },
   ),
-  defect(
+  mutant(
     "transfers",
     "undecided-branch-presumed-aborted",
     "Whoever finds a prepared branch aborts it, also while the living owner of its transaction still decides.",
@@ -68,14 +68,14 @@ export const coordinator: readonly Defect[] = [
       replacement: "      found = finished;",
     },
   ),
-  defect(
+  mutant(
     "lost sessions",
     "own-transaction-swept",
     "A process takes its own transactions that are under way for what a former one had given up, and aborts their branches.",
     textbook,
     { file: recovery, text: " || this.#context.isUnderWay(name)) return;", replacement: ") return;" },
   ),
-  defect(
+  mutant(
     "busy transfers",
     "decision-forgotten-too-early",
     "A participant that does not answer counts as one that has committed: the decision is forgotten, and its branch aborted.",
@@ -87,7 +87,7 @@ export const coordinator: readonly Defect[] = [
         '    } catch {\n      this.#hear(name, { type: "committed", epoch: this.#epoch });\n      const backoff = waiting?.backoff',
     },
   ),
-  defect(
+  mutant(
     "lost sessions",
     "unknown-decision-told-as-aborted",
     "A decision whose answer was lost with the session counts as not written: it was, and others carry it out.",
@@ -98,7 +98,7 @@ export const coordinator: readonly Defect[] = [
       replacement: "    if (error !== null) return aborted;",
     },
   ),
-  defect(
+  mutant(
     "transfers",
     "locks-not-looked-at",
     "A key that another transaction has promised to write is promised again: one of the two updates is lost.",
@@ -109,7 +109,7 @@ export const coordinator: readonly Defect[] = [
       replacement: "",
     },
   ),
-  defect(
+  mutant(
     "busy transfers",
     "readers-leave-the-vote",
     "A place in which a transaction only reads is let go when it is prepared: two transactions over two places each read what the other writes.",
@@ -121,21 +121,21 @@ export const coordinator: readonly Defect[] = [
         '    if (this.#writes.size === 0) {\n      await this.#transact([], ctx);\n      return "readOnly";\n    }',
     },
   ),
-  defect(
+  mutant(
     "busy transfers",
     "reads-not-locked",
     "Only what a transaction writes is locked while it is decided: another one changes what it had read.",
     textbook,
     { file: branch, text: '      ...reads.map((key) => putOp(readLock(key, this.#name), "")),\n', replacement: "" },
   ),
-  defect(
+  mutant(
     "transfers",
     "committed-branch-left",
     "The record of a branch stays when it is over: whoever finds it makes its writes again, over those of later transactions.",
     "X/Open, Distributed Transaction Processing: The XA Specification (1991), xa_commit",
     { file: participant, text: "    deleteOp(branchKey(transaction)),\n", replacement: "" },
   ),
-  defect(
+  mutant(
     "sagas",
     "compensations-forwards",
     "Steps are undone in the order in which they were done: what a later step relied on is gone before it is undone.",
@@ -146,7 +146,7 @@ export const coordinator: readonly Defect[] = [
       replacement: "for (const stage of stages) {",
     },
   ),
-  defect(
+  mutant(
     "sagas",
     "lost-step-not-compensated",
     "Only steps that have answered are undone: one whose answer was lost stays done in a saga that was given up.",
@@ -157,7 +157,7 @@ export const coordinator: readonly Defect[] = [
       replacement: 'step === undefined || step.run !== "done") return false;',
     },
   ),
-  defect(
+  mutant(
     "sagas",
     "refused-step-compensated",
     "A step that is known to have done nothing is undone all the same: a service gives back what it never took.",
@@ -168,7 +168,7 @@ export const coordinator: readonly Defect[] = [
       replacement: "step === undefined) return false;",
     },
   ),
-  defect(
+  mutant(
     "busy sagas",
     "step-after-its-compensation",
     "Whoever undoes a step that never came leaves no mark: the step comes late, is done, and stays.",
@@ -179,7 +179,7 @@ export const coordinator: readonly Defect[] = [
       replacement: "",
     },
   ),
-  defect(
+  mutant(
     "sagas",
     "call-made-again",
     "The barrier does not know a call again: what a process repeats after a lost answer is done twice.",

@@ -1,13 +1,14 @@
 /** Who leads: votes, epochs, pre-votes, handing over. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const election = "src/server/consensus/raft/election.ts";
 
-export const elections: readonly Defect[] = [
+export const elections: readonly Mutant[] = [
   {
     name: "vote-not-persisted",
-    room: "consensus",
-    what: "Only the epoch is saved, not the vote: after a restart a member votes a second time in the same epoch.",
+    module: "consensus",
+    description:
+      "Only the epoch is saved, not the vote: after a restart a member votes a second time in the same epoch.",
     source: "Raft paper §5.2, figure 2 (persistent state); NodeDB-Lab/nodedb#161",
     engine: "raft",
     patches: [
@@ -21,8 +22,9 @@ export const elections: readonly Defect[] = [
   },
   {
     name: "vote-answered-before-durable",
-    room: "consensus",
-    what: "A vote is promised while it is still on its way to the disk: a crash takes it back, and another gets it.",
+    module: "consensus",
+    description:
+      "A vote is promised while it is still on its way to the disk: a crash takes it back, and another gets it.",
     source: "bakwc/PySyncObj#201; etcd-io/raft raft.go `send` (msgsAfterAppend)",
     engine: "raft",
     patches: [
@@ -35,22 +37,24 @@ export const elections: readonly Defect[] = [
   },
   {
     name: "own-vote-not-durable",
-    room: "consensus",
-    what: "A candidate asks for votes and counts its own before that is on disk: it leads, crashes, and votes for another.",
+    module: "consensus",
+    description:
+      "A candidate asks for votes and counts its own before that is on disk: it leads, crashes, and votes for another.",
     source: "Raft thesis §10.2.1; openraft docs/protocol/io_ordering.md",
     engine: "raft",
     patches: [
       {
         file: election,
-        text: '  askForVotes(s, "vote", transfer, s.voteWrite);\n}',
-        replacement: '  askForVotes(s, "vote", transfer, 0);\n  s.votes.set(s.id, true);\n  countVotes(s);\n}',
+        text: '  requestVotes(s, "vote", transfer, s.voteWrite);\n}',
+        replacement: '  requestVotes(s, "vote", transfer, 0);\n  s.votes.set(s.id, true);\n  countVotes(s);\n}',
       },
     ],
   },
   {
     name: "duplicate-vote-counted",
-    room: "consensus",
-    what: "Votes are counted, not collected: one voter's answer that arrives twice makes a leader without a majority.",
+    module: "consensus",
+    description:
+      "Votes are counted, not collected: one voter's answer that arrives twice makes a leader without a majority.",
     source: "xnnyygn/xraft#27",
     engine: "raft",
     patches: [
@@ -65,8 +69,8 @@ export const elections: readonly Defect[] = [
   },
   {
     name: "pre-vote-counted-as-vote",
-    room: "consensus",
-    what: "A late answer to the pre-vote counts in the real election: a leader that nobody voted for.",
+    module: "consensus",
+    description: "A late answer to the pre-vote counts in the real election: a leader that nobody voted for.",
     source: "canonical/raft#196; etcd-io/raft TestCandidateDeliversPreCandidateSelfVoteAfterBecomingCandidate",
     engine: "raft",
     patches: [
@@ -81,8 +85,8 @@ export const elections: readonly Defect[] = [
   },
   {
     name: "vote-cleared-on-step-down",
-    room: "consensus",
-    what: "A candidate that steps back within its epoch forgets its vote and gives it away once more.",
+    module: "consensus",
+    description: "A candidate that steps back within its epoch forgets its vote and gives it away once more.",
     source: "microsoft/CCF#8094; nats-io/nats-server#5314; ktoso/akka-raft#56",
     engine: "raft",
     patches: [
@@ -95,8 +99,9 @@ export const elections: readonly Defect[] = [
   },
   {
     name: "longest-log-wins",
-    room: "consensus",
-    what: "Logs are compared by length instead of by last epoch first: a leader is elected that lacks committed entries.",
+    module: "consensus",
+    description:
+      "Logs are compared by length instead of by last epoch first: a leader is elected that lacks committed entries.",
     source: "Raft paper §5.4.1",
     engine: "raft",
     patches: [
@@ -109,11 +114,12 @@ export const elections: readonly Defect[] = [
   },
   {
     name: "untrusted-member-votes",
-    room: "consensus",
-    what: "A member that lost the end of its log votes as if it had not: it elects a leader that lost the same entries.",
+    module: "consensus",
+    description:
+      "A member that lost the end of its log votes as if it had not: it elects a leader that lost the same entries.",
     source: "Alagappan et al., Protocol-Aware Recovery for Consensus-Based Storage (FAST 2018)",
     engine: "raft",
-    habitat: "lost writes",
+    profile: "lost writes",
     patches: [
       {
         file: election,
@@ -122,18 +128,19 @@ export const elections: readonly Defect[] = [
       },
       {
         file: election,
-        text: "  const granted = free && !s.untrusted && logSuffices(s, m);",
-        replacement: "  const granted = free && logSuffices(s, m);",
+        text: "  const granted = canVote && !s.untrusted && isLogUpToDate(s, m);",
+        replacement: "  const granted = canVote && isLogUpToDate(s, m);",
       },
     ],
   },
   {
     name: "commit-index-outlives-its-entries",
-    room: "consensus",
-    what: "A commit index that was saved is believed of a log that lost its last writes: older entries are given out there.",
+    module: "consensus",
+    description:
+      "A commit index that was saved is believed of a log that lost its last writes: older entries are given out there.",
     source: "found by the simulator: seed 200596 with Paxos",
     engine: "raft",
-    habitat: "lost writes",
+    profile: "lost writes",
     patches: [
       {
         file: "src/server/consensus/common/state.ts",
@@ -144,8 +151,9 @@ export const elections: readonly Defect[] = [
   },
   {
     name: "pre-vote-disturbs",
-    room: "consensus",
-    what: "Whoever is asked in a pre-vote moves to the proposed epoch: one badly connected member deposes each leader.",
+    module: "consensus",
+    description:
+      "Whoever is asked in a pre-vote moves to the proposed epoch: one badly connected member deposes each leader.",
     source: "Raft thesis §9.6; canonical/raft#196",
     engine: "raft",
     patches: [
@@ -160,8 +168,9 @@ export const elections: readonly Defect[] = [
   },
   {
     name: "refused-pre-vote-not-answered",
-    room: "consensus",
-    what: "A refused pre-vote gets no answer: the longer log never learns of the higher epoch, and nobody can win.",
+    module: "consensus",
+    description:
+      "A refused pre-vote gets no answer: the longer log never learns of the higher epoch, and nobody can win.",
     source: "etcd-io/etcd#8501",
     engine: "raft",
     patches: [
@@ -174,41 +183,46 @@ export const elections: readonly Defect[] = [
   },
   {
     name: "check-quorum-missing",
-    room: "consensus",
-    what: "A leader that hears nobody goes on leading: who still hears it waits for ever for a write to be committed.",
+    module: "consensus",
+    description:
+      "A leader that hears nobody goes on leading: who still hears it waits for ever for a write to be committed.",
     source: "Raft thesis §6.2; Howard & Abraham, Raft does not guarantee liveness in the face of network faults (2020)",
     engine: "raft",
     patches: [
       {
         file: "src/server/consensus/raft/raft.ts",
         text:
-          "  if (!hearsQuorum(s, lead)) {\n    const { electionTimeoutMs } = s.options;\n" +
-          "    return becomeFollower(s, s.epoch, 0n, `no response from a quorum for ${electionTimeoutMs} ms`);\n  }\n",
+          "  if (!isQuorumActive(s, lead)) {\n" +
+          "    const { electionTimeoutMs } = s.options;\n" +
+          "    return becomeFollower(s, s.epoch, 0n, `no response from a quorum for ${electionTimeoutMs} ms`);\n" +
+          "  }\n",
         replacement: "",
       },
     ],
   },
   {
     name: "transfer-never-given-up",
-    room: "consensus",
-    what: "A handing over that does not come about is never given up: the leader refuses all writes from then on.",
+    module: "consensus",
+    description:
+      "A handing over that does not come about is never given up: the leader refuses all writes from then on.",
     source: "Raft thesis §3.10; etcd-io/raft TestLeaderTransferTimeout",
     engine: "raft",
     patches: [
       {
         file: "src/server/consensus/common/transfer.ts",
         text: "  if (transfer !== null && s.now >= transfer.deadline) {",
-        replacement: "  if (transfer !== null && !transfer.told && s.now >= transfer.deadline) {",
+        replacement: "  if (transfer !== null && !transfer.takeOverSent && s.now >= transfer.deadline) {",
       },
     ],
   },
   {
     name: "stalled-disk-keeps-leading",
-    room: "consensus",
-    what: "A leader whose disk hangs goes on with its heartbeats: no write succeeds although a majority is well.",
+    module: "consensus",
+    description:
+      "A leader whose disk hangs goes on with its heartbeats: no write succeeds although a majority is well.",
     source: "hashicorp/raft#503; tarantool/tarantool#9399; etcd-io/etcd#13527",
     engine: "raft",
-    habitat: "stalled disks",
+    profile: "stalled disks",
     patches: [
       {
         file: "src/server/consensus/common/base-engine.ts",

@@ -1,19 +1,20 @@
 /** Optimizations that only a busy cluster uses: each defect is harmless until its optimization is active. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const chain = "src/server/persistence/segment-chain.ts";
 const direct = "src/shared/direct-io/direct-writer.ts";
 const watch = "src/server/member/services/watch.ts";
 const handoff = "src/client/work/queue/handoff.ts";
 
-export const fastPaths: readonly Defect[] = [
+export const fastPaths: readonly Mutant[] = [
   {
     name: "segment-reused-before-release",
-    room: "storage",
-    what: "A busy log takes a segment for reuse before it checks that a snapshot covers it: acknowledged entries are overwritten.",
+    module: "storage",
+    description:
+      "A busy log takes a segment for reuse before it checks that a snapshot covers it: acknowledged entries are overwritten.",
     source: "docs/internals/storage.md: segments are deleted once every group has released its entries",
     engine: "any",
-    habitat: "reused segments",
+    profile: "reused segments",
     patches: [
       {
         file: chain,
@@ -25,11 +26,12 @@ export const fastPaths: readonly Defect[] = [
   },
   {
     name: "segment-reuse-throws",
-    room: "storage",
-    what: "Reusing a segment throws. The log reports a storage failure, and the member restarts as if its disk had failed.",
+    module: "storage",
+    description:
+      "Reusing a segment throws. The log reports a storage failure, and the member restarts as if its disk had failed.",
     source: "Yuan et al., Simple testing can prevent most critical failures (OSDI 2014)",
     engine: "any",
-    habitat: "any life",
+    profile: "any life",
     patches: [
       {
         file: "src/server/persistence/recycled-segments.ts",
@@ -40,27 +42,33 @@ export const fastPaths: readonly Defect[] = [
   },
   {
     name: "reused-segment-named-first",
-    room: "storage",
-    what: "A reused segment gets its new name before its new header: after a crash, the old header looks like corruption.",
+    module: "storage",
+    description:
+      "A reused segment gets its new name before its new header: after a crash, the old header looks like corruption.",
     source: "Pillai et al., All file systems are not created equal (OSDI 2014)",
     engine: "any",
-    habitat: "reused segments",
+    profile: "reused segments",
     patches: [
       {
         file: chain,
-        text: "      await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);\n      await disk.rename(unnamed, path);",
+        text:
+          "      await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);\n" +
+          "      await disk.rename(temporaryPath, path);",
         replacement:
-          "      if (recycled !== null) await disk.rename(unnamed, path);\n      await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);\n      if (recycled === null) await disk.rename(unnamed, path);",
+          "      if (recycled !== null) await disk.rename(temporaryPath, path);\n" +
+          "      await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);\n" +
+          "      if (recycled === null) await disk.rename(temporaryPath, path);",
       },
     ],
   },
   {
     name: "direct-write-stale-first-block",
-    room: "storage",
-    what: "After an append that crosses a block boundary, the next one repeats the wrong block and overwrites durable records.",
+    module: "storage",
+    description:
+      "After an append that crosses a block boundary, the next one repeats the wrong block and overwrites durable records.",
     source: "docs/internals/storage.md: a direct write repeats the earlier bytes of its first block",
     engine: "any",
-    habitat: "direct writes",
+    profile: "direct writes",
     patches: [
       {
         file: direct,
@@ -71,11 +79,12 @@ export const fastPaths: readonly Defect[] = [
   },
   {
     name: "direct-write-block-not-reloaded",
-    room: "storage",
-    what: "After a write through the page cache, the next direct write repeats an outdated copy of its first block.",
+    module: "storage",
+    description:
+      "After a write through the page cache, the next direct write repeats an outdated copy of its first block.",
     source: "open(2), NOTES: mixing O_DIRECT and buffered IO on one file",
     engine: "any",
-    habitat: "direct writes",
+    profile: "direct writes",
     patches: [
       {
         file: direct,
@@ -86,11 +95,11 @@ export const fastPaths: readonly Defect[] = [
   },
   {
     name: "direct-write-short-accepted",
-    room: "storage",
-    what: "A short direct write counts as complete: the end of an acknowledged batch is not on the disk.",
+    module: "storage",
+    description: "A short direct write counts as complete: the end of an acknowledged batch is not on the disk.",
     source: "write(2): a successful write may transfer fewer bytes than requested",
     engine: "any",
-    habitat: "direct writes",
+    profile: "direct writes",
     patches: [
       {
         file: direct,
@@ -101,11 +110,12 @@ export const fastPaths: readonly Defect[] = [
   },
   {
     name: "endorsement-without-quorum",
-    room: "replica",
-    what: "One follower's endorsement confirms a leader of five voters: a deposed leader renews leases that its successor expires.",
+    module: "replica",
+    description:
+      "One follower's endorsement confirms a leader of five voters: a deposed leader renews leases that its successor expires.",
     source: "etcd-io/etcd#15247",
     engine: "any",
-    habitat: "moved leaders of five",
+    profile: "moved leaders of five",
     patches: [
       {
         file: "src/server/replica/follower-confirmation.ts",
@@ -116,74 +126,81 @@ export const fastPaths: readonly Defect[] = [
   },
   {
     name: "trim-without-snapshot",
-    room: "replica",
-    what: "No snapshot is taken for a member that needs trimmed entries: it never catches up.",
+    module: "replica",
+    description: "No snapshot is taken for a member that needs trimmed entries: it never catches up.",
     source: "Ongaro, Consensus: Bridging Theory and Practice, chapter 5",
     engine: "any",
-    habitat: "trimmed logs",
+    profile: "trimmed logs",
     patches: [
       {
         file: "src/server/replica/snapshots.ts",
-        text: "      if (!this.#taker.isReady) return;\n      this.#wanted = true;\n",
+        text: "      if (!this.#taker.isReady) return;\n      this.#isSnapshotRequested = true;\n",
         replacement: "",
       },
     ],
   },
   {
     name: "progress-overtakes-paced-events",
-    room: "server",
-    what: "A progress response is sent before the events that the pacer delays: a client that resumes from it misses them.",
+    module: "server",
+    description:
+      "A progress response is sent before the events that the pacer delays: a client that resumes from it misses them.",
     source: "etcd-io/etcd#15220",
     engine: "any",
-    habitat: "paced watches",
+    profile: "paced watches",
     patches: [
       {
         file: watch,
-        text: "    this.#batcher.flushAll();\n    this.#outbox.say(this.#response(NO_WATCH_ID, revision, {}));",
-        replacement: "    this.#outbox.say(this.#response(NO_WATCH_ID, revision, {}));",
+        text:
+          "    this.#batcher.flushAll();\n" +
+          "    this.#outbox.sendResponse(this.#response(NO_WATCH_ID, revision, {}));",
+        replacement: "    this.#outbox.sendResponse(this.#response(NO_WATCH_ID, revision, {}));",
       },
     ],
   },
   {
     name: "paced-events-not-resumed",
-    room: "server",
-    what: "Events that were merged while a stream was full are not sent when it drains: the watcher receives nothing more.",
+    module: "server",
+    description:
+      "Events that were merged while a stream was full are not sent when it drains: the watcher receives nothing more.",
     source: "src/server/member/services/watch-batcher.ts",
     engine: "any",
-    habitat: "paced watches",
+    profile: "paced watches",
     patches: [
       {
         file: watch,
-        text: "    this.#batcher.flushAll();\n    for (const watcher of held)",
-        replacement: "    for (const watcher of held)",
+        text: "    this.#batcher.flushAll();\n    for (const watcher of paused)",
+        replacement: "    for (const watcher of paused)",
       },
     ],
   },
   {
     name: "handoff-attempt-not-counted",
-    room: "work",
-    what: "A handoff does not count its attempt: a message whose consumer loses it is delivered more often than allowed.",
+    module: "work",
+    description:
+      "A handoff does not count its attempt: a message whose consumer loses it is delivered more often than allowed.",
     source: "Amazon SQS, maxReceiveCount",
     engine: "any",
-    habitat: "handoffs",
+    profile: "handoffs",
     patches: [{ file: handoff, text: '      putOp(layout.begun(token), ""),\n', replacement: "" }],
   },
   {
     name: "handoff-to-withdrawn-offer",
-    room: "work",
-    what: "A sender does not check that the offer still exists: a closed consumer gets a claim, and the message is stuck.",
+    module: "work",
+    description:
+      "A sender does not check that the offer still exists: a closed consumer gets a claim, and the message is stuck.",
     source: "docs/internals/work.md, direct handoff",
     engine: "any",
-    habitat: "handoffs",
+    profile: "handoffs",
     patches: [{ file: handoff, text: "      comparison(kv.key, { modRevision: kv.modRevision }),\n", replacement: "" }],
   },
   {
     name: "handoff-overwrites-inbox",
-    room: "work",
-    what: "A second sender overwrites a consumer's inbox: the consumer never learns of that claim, and the message is stuck.",
+    module: "work",
+    description:
+      "A second sender overwrites a consumer's inbox: the consumer never learns of that claim, and the message is stuck.",
     source: "docs/internals/work.md, direct handoff",
     engine: "any",
-    habitat: "handoffs",
+    profile: "handoffs",
     patches: [{ file: handoff, text: "      isAbsent(layout.inbox(consumer)),\n", replacement: "" }],
   },
 ];

@@ -1,32 +1,32 @@
 /** What the log means: revisions, versions, transactions, compaction, snapshots of the keyspace. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const mvcc = "src/server/state-machine/mvcc.ts";
 const txn = "src/server/state-machine/txn.ts";
 
-export const keyspace: readonly Defect[] = [
+export const keyspace: readonly Mutant[] = [
   {
     name: "compacted-revision-read",
-    room: "keyspace",
-    what: "A read at a compacted revision is answered, with whatever is left of it.",
+    module: "keyspace",
+    description: "A read at a compacted revision is answered, with whatever is left of it.",
     source: "etcd-io/etcd#18667; etcd API guarantees (ErrCompacted)",
     engine: "any",
-    habitat: "calls",
+    profile: "calls",
     patches: [
       {
         file: "src/server/state-machine/range.ts",
-        text: "  if (wanted < mvcc.compactRevision) throw etcdErrors.compacted();\n",
+        text: "  if (resolved < mvcc.compactRevision) throw etcdErrors.compacted();\n",
         replacement: "",
       },
     ],
   },
   {
     name: "history-off-by-one",
-    room: "keyspace",
-    what: "A read at a revision shows what was before it.",
+    module: "keyspace",
+    description: "A read at a revision shows what was before it.",
     source: "etcd-io/etcd server/storage/mvcc key_index `findGeneration`; etcd-io/etcd#17780",
     engine: "any",
-    habitat: "calls",
+    profile: "calls",
     patches: [
       {
         file: mvcc,
@@ -38,37 +38,39 @@ export const keyspace: readonly Defect[] = [
   },
   {
     name: "txn-not-atomic",
-    room: "keyspace",
-    what: "A transaction is not checked as a whole before it is executed: an error in the middle leaves half of it.",
+    module: "keyspace",
+    description:
+      "A transaction is not checked as a whole before it is executed: an error in the middle leaves half of it.",
     source: "etcd-io/etcd#18667 (a transaction with a compacted read); etcd-io/etcd server/etcdserver/txn",
     engine: "any",
-    habitat: "calls",
-    patches: [{ file: txn, text: "    else check(state, op, run);\n", replacement: "" }],
+    profile: "calls",
+    patches: [{ file: txn, text: "    else check(state, op, context);\n", replacement: "" }],
   },
   {
     name: "txn-without-compare",
-    room: "keyspace",
-    what: "Of several comparisons one that holds is enough: a guarded write goes through without its guard.",
+    module: "keyspace",
+    description: "Of several comparisons one that holds is enough: a guarded write goes through without its guard.",
     source: "Jepsen etcd 3.4.3 (transactions), etcd API: all comparisons must hold",
     engine: "any",
-    habitat: "calls",
+    profile: "calls",
     patches: [
       {
         file: txn,
-        text: "  const succeeded = request.compare.every((compare) => holds(mvcc, compare));",
+        text: "  const succeeded = request.compare.every((compare) => evaluateCompare(mvcc, compare));",
         replacement:
           "  const { compare: all } = request;\n" +
-          "  const succeeded = all.length === 0 || all.some((compare) => holds(mvcc, compare));",
+          "  const succeeded = all.length === 0 || all.some((compare) => evaluateCompare(mvcc, compare));",
       },
     ],
   },
   {
     name: "txn-lease-checked-late",
-    room: "keyspace",
-    what: "The lease of a put in a transaction is looked for after the put is made: what is refused has happened.",
+    module: "keyspace",
+    description:
+      "The lease of a put in a transaction is looked for after the put is made: what is refused has happened.",
     source: "etcd-io/etcd server/etcdserver/txn (requests are checked before the write transaction begins)",
     engine: "any",
-    habitat: "calls",
+    profile: "calls",
     patches: [
       {
         file: txn,
@@ -85,11 +87,11 @@ export const keyspace: readonly Defect[] = [
   },
   {
     name: "delete-range-includes-end",
-    room: "keyspace",
-    what: "A deletion takes the key at its range's end, too, which does not belong to it.",
+    module: "keyspace",
+    description: "A deletion takes the key at its range's end, too, which does not belong to it.",
     source: "etcd API: range_end is exclusive; Xline validation report",
     engine: "any",
-    habitat: "calls",
+    profile: "calls",
     patches: [
       {
         file: txn,
@@ -102,11 +104,12 @@ export const keyspace: readonly Defect[] = [
   },
   {
     name: "own-revision-compacted",
-    room: "keyspace",
-    what: "A compaction takes the changes of the compacted revision itself: a watch from there misses a deletion.",
+    module: "keyspace",
+    description:
+      "A compaction takes the changes of the compacted revision itself: a watch from there misses a deletion.",
     source: "etcd-io/etcd#18089, #19179",
     engine: "any",
-    habitat: "watches",
+    profile: "watches",
     patches: [
       {
         file: mvcc,
@@ -117,11 +120,12 @@ export const keyspace: readonly Defect[] = [
   },
   {
     name: "sweep-deletes-key-made-again",
-    room: "keyspace",
-    what: "Sweeping away an old deletion takes the key that was made again since: members differ by how far they swept.",
+    module: "keyspace",
+    description:
+      "Sweeping away an old deletion takes the key that was made again since: members differ by how far they swept.",
     source: "etcd-io/etcd key_index (generations end with tombstones); etcd-io/etcd#18667 (divergence by compaction)",
     engine: "any",
-    habitat: "late members",
+    profile: "late members",
     patches: [
       {
         file: mvcc,
@@ -132,11 +136,11 @@ export const keyspace: readonly Defect[] = [
   },
   {
     name: "compaction-forgets-visible-version",
-    room: "keyspace",
-    what: "A compaction cuts off the version that is still visible at the compacted revision.",
+    module: "keyspace",
+    description: "A compaction cuts off the version that is still visible at the compacted revision.",
     source: "etcd-io/etcd key_index `compact` (the newest version at the compacted revision stays)",
     engine: "any",
-    habitat: "calls",
+    profile: "calls",
     patches: [
       {
         file: mvcc,
@@ -147,26 +151,27 @@ export const keyspace: readonly Defect[] = [
   },
   {
     name: "empty-change-counts",
-    room: "keyspace",
-    what: "A deletion that found nothing makes a new revision, which no watcher is ever told of.",
+    module: "keyspace",
+    description: "A deletion that found nothing makes a new revision, which no watcher is ever told of.",
     source: "etcd-io/etcd#17780 (revisions that differ); etcd API: a revision only changes with the keyspace",
     engine: "any",
-    habitat: "calls",
+    profile: "calls",
     patches: [
       {
         file: mvcc,
-        text: "    if (this.#changes > 0) {\n      this.#revision++;",
+        text: "    if (this.#pendingChanges > 0) {\n      this.#revision++;",
         replacement: "    {\n      this.#revision++;",
       },
     ],
   },
   {
     name: "image-shares-nodes",
-    room: "keyspace",
-    what: "A frozen image shares its nodes with the living tree: writes that go on while it is written out get into it.",
+    module: "keyspace",
+    description:
+      "A frozen image shares its nodes with the living tree: writes that go on while it is written out get into it.",
     source: "google/btree Clone (copy-on-write tokens); etcd-io/etcd#13766",
     engine: "any",
-    habitat: "slow snapshots",
+    profile: "slow snapshots",
     patches: [
       {
         file: "src/server/state-machine/tree.ts",
@@ -177,11 +182,12 @@ export const keyspace: readonly Defect[] = [
   },
   {
     name: "removals-not-in-snapshot",
-    room: "keyspace",
-    what: "A snapshot does not say who was removed: who was made from it takes a removed member for one still to come.",
+    module: "keyspace",
+    description:
+      "A snapshot does not say who was removed: who was made from it takes a removed member for one still to come.",
     source: "etcd-io/etcd membership store (removed members are kept); hashicorp/raft#524",
     engine: "any",
-    habitat: "changing members",
+    profile: "changing members",
     patches: [
       {
         file: "src/server/state-machine/snapshot-writer.ts",

@@ -1,19 +1,20 @@
 /** Leases: what hangs on them, and who may say that their time is over. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const leasing = "src/server/replica/leasing.ts";
 const lessor = "src/server/state-machine/lessor.ts";
 const replicaFile = "src/server/replica/replica.ts";
 const txn = "src/server/state-machine/txn.ts";
 
-export const leases: readonly Defect[] = [
+export const leases: readonly Mutant[] = [
   {
     name: "lease-revived",
-    room: "keyspace",
-    what: "A lease whose time is over is renewed while its revocation is on the way: the client trusts in a dead lease.",
+    module: "keyspace",
+    description:
+      "A lease whose time is over is renewed while its revocation is on the way: the client trusts in a dead lease.",
     source: "etcd-io/etcd lessor Renew (waits for the revocation); Jepsen etcd 3.4.3, etcd-io/etcd#11456",
     engine: "any",
-    habitat: "ends of leases",
+    profile: "ends of leases",
     patches: [
       {
         file: lessor,
@@ -24,11 +25,12 @@ export const leases: readonly Defect[] = [
   },
   {
     name: "renewal-moves-no-deadline",
-    room: "keyspace",
-    what: "A renewal is answered but the alarm stays where it was: the lease ends although its client kept it alive.",
+    module: "keyspace",
+    description:
+      "A renewal is answered but the alarm stays where it was: the lease ends although its client kept it alive.",
     source: "etcd-io/etcd#10686; etcd-io/etcd LeaseExpiredNotifier RegisterOrUpdate",
     engine: "any",
-    habitat: "leases",
+    profile: "leases",
     patches: [
       {
         file: lessor,
@@ -39,11 +41,12 @@ export const leases: readonly Defect[] = [
   },
   {
     name: "checkpoint-outlives-renewal",
-    room: "keyspace",
-    what: "A renewal does not make the checkpoint before it void: the next leader ends the lease much too early.",
+    module: "keyspace",
+    description:
+      "A renewal does not make the checkpoint before it void: the next leader ends the lease much too early.",
     source: "etcd-io/etcd#9395 (remaining TTL at an election)",
     engine: "any",
-    habitat: "leases",
+    profile: "leases",
     patches: [
       {
         // So that leases of seconds have checkpoints, as those of minutes have.
@@ -54,17 +57,18 @@ export const leases: readonly Defect[] = [
       {
         file: lessor,
         text: '      lease.checkpointed = "void";\n      this.#checkpoints.set(lease.checkpoint, now);\n    }\n    return',
-        replacement: "      this.#planCheckpoint(lease, now);\n    }\n    return",
+        replacement: "      this.#scheduleCheckpoint(lease, now);\n    }\n    return",
       },
     ],
   },
   {
     name: "expiry-outlives-leader",
-    room: "replica",
-    what: "The order to revoke an expired lease goes on to the next leader, with which the client has renewed it since.",
+    module: "replica",
+    description:
+      "The order to revoke an expired lease goes on to the next leader, with which the client has renewed it since.",
     source: "etcd-io/etcd#15247 (stale leader revokes leases); Gray & Cheriton, Leases (1989)",
     engine: "any",
-    habitat: "leases",
+    profile: "leases",
     patches: [
       {
         file: replicaFile,
@@ -75,15 +79,15 @@ export const leases: readonly Defect[] = [
   },
   {
     name: "expiry-in-successors-epoch",
-    room: "replica",
-    what: "A leader that was deposed while it stood still orders revocations in the epoch of its successor.",
+    module: "replica",
+    description: "A leader that was deposed while it stood still orders revocations in the epoch of its successor.",
     source: "Found here by the simulator, seed 192; etcd-io/etcd#15247, #7617",
     engine: "any",
-    habitat: "leases",
+    profile: "leases",
     patches: [
       {
         file: leasing,
-        text: "    return this.#epoch !== 0 && this.#ports.epochLed() === this.#epoch ? this.#epoch : 0;",
+        text: "    return this.#epoch !== 0 && this.#ports.leaderEpoch() === this.#epoch ? this.#epoch : 0;",
         replacement: "    return this.#epoch;",
       },
       {
@@ -97,11 +101,12 @@ export const leases: readonly Defect[] = [
   },
   {
     name: "deadlines-of-former-leadership",
-    room: "replica",
-    what: "A leader that leads again counts on with the deadlines of its former time: it ends leases that others renewed.",
+    module: "replica",
+    description:
+      "A leader that leads again counts on with the deadlines of its former time: it ends leases that others renewed.",
     source: "etcd-io/etcd lessor Demote and Promote; etcd-io/etcd#7617",
     engine: "any",
-    habitat: "leases",
+    profile: "leases",
     patches: [
       { file: leasing, text: "    this.#epoch = 0;\n    this.#lessor.demote();\n", replacement: "" },
       {
@@ -113,65 +118,71 @@ export const leases: readonly Defect[] = [
   },
   {
     name: "renewed-without-proof",
-    room: "replica",
-    what: "Who believes to lead renews leases: a deposed leader tells a client of time that the new leader does not give.",
+    module: "replica",
+    description:
+      "Who believes to lead renews leases: a deposed leader tells a client of time that the new leader does not give.",
     source: "etcd-io/etcd#15247; etcd-io/etcd v3_server.go LeaseRenew (ensureLeadership)",
     engine: "any",
-    habitat: "moved leaders",
+    profile: "moved leaders",
     patches: [
       {
         file: leasing,
-        text: "    await this.#assured();\n    const ttl",
+        text: "    await this.#confirmLeadership();\n    const ttl",
         replacement: "    if (this.epoch === 0) throw etcdErrors.notLeader();\n    const ttl",
       },
       {
         file: leasing,
-        text: "    if (!isConfirmed || this.epoch === 0) await this.#assured();\n    const now",
+        text: "    if (!isConfirmed || this.epoch === 0) await this.#confirmLeadership();\n    const now",
         replacement: "    if (this.epoch === 0) throw etcdErrors.notLeader();\n    const now",
       },
     ],
   },
   {
     name: "put-keeps-lease-with-value",
-    room: "keyspace",
-    what: "A put that keeps the value keeps the lease too, though it was to detach it: the key dies with that lease.",
+    module: "keyspace",
+    description:
+      "A put that keeps the value keeps the lease too, though it was to detach it: the key dies with that lease.",
     source: "etcd API: ignore_value and ignore_lease are independent; Xline validation report",
     engine: "any",
-    habitat: "leases",
+    profile: "leases",
     patches: [
       {
         file: txn,
-        text: "  const wanted = request.ignoreLease ? (previous?.lease ?? 0n) : request.lease;",
+        text: "  const leaseId = request.ignoreLease ? (previous?.lease ?? 0n) : request.lease;",
         replacement:
-          "  const wanted = request.ignoreLease || request.ignoreValue ? (previous?.lease ?? 0n) : request.lease;",
+          "  const leaseId = request.ignoreLease || request.ignoreValue ? (previous?.lease ?? 0n) : request.lease;",
       },
     ],
   },
   {
     name: "attachment-outlives-key",
-    room: "keyspace",
-    what: "A deleted key stays on its lease's list: made again without a lease, it is deleted when that one ends.",
+    module: "keyspace",
+    description:
+      "A deleted key stays on its lease's list: made again without a lease, it is deleted when that one ends.",
     source: "etcd-io/etcd kvstore_txn `delete` (detaches the key from its lease)",
     engine: "any",
-    habitat: "leases",
+    profile: "leases",
     patches: [{ file: txn, text: "  state.leases.detach(record.key, record.lease);\n", replacement: "" }],
   },
   {
     name: "old-lease-not-detached",
-    room: "keyspace",
-    what: "A key that moves to another lease stays on the first one's list, and is deleted with it.",
+    module: "keyspace",
+    description: "A key that moves to another lease stays on the first one's list, and is deleted with it.",
     source: "etcd-io/etcd kvstore_txn `put` (detaches from the old lease)",
     engine: "any",
-    habitat: "ends of leases",
-    patches: [{ file: "src/server/state-machine/leases.ts", text: "    this.detach(key, before);\n", replacement: "" }],
+    profile: "ends of leases",
+    patches: [
+      { file: "src/server/state-machine/leases.ts", text: "    this.detach(key, previousId);\n", replacement: "" },
+    ],
   },
   {
     name: "attachments-not-in-snapshot",
-    room: "keyspace",
-    what: "A keyspace made from a snapshot does not know what hangs on its leases: revoked, their keys stay there only.",
+    module: "keyspace",
+    description:
+      "A keyspace made from a snapshot does not know what hangs on its leases: revoked, their keys stay there only.",
     source: "etcd-io/etcd mvcc restoreChunk (attaches leases anew)",
     engine: "any",
-    habitat: "late members",
+    profile: "late members",
     patches: [
       {
         file: "src/server/state-machine/loader.ts",
@@ -182,16 +193,17 @@ export const leases: readonly Defect[] = [
   },
   {
     name: "lessor-counts-from-zero",
-    room: "keyspace",
-    what: "A new leader's deadlines begin at the zero of its clock instead of at now: all leases end when it is elected.",
+    module: "keyspace",
+    description:
+      "A new leader's deadlines begin at the zero of its clock instead of at now: all leases end when it is elected.",
     source: "etcd-io/etcd#9496; etcd-io/etcd lessor Promote (deadlines are extended from now)",
     engine: "any",
-    habitat: "leases",
+    profile: "leases",
     patches: [
       {
         file: lessor,
-        text: "      return { lease, deadline: now + this.#graceMs + leftMs };",
-        replacement: "      return { lease, deadline: this.#graceMs + leftMs };",
+        text: "      return { lease, deadline: now + this.#graceMs + remainingMs };",
+        replacement: "      return { lease, deadline: this.#graceMs + remainingMs };",
       },
     ],
   },

@@ -1,14 +1,15 @@
 /** Who counts: quorums, learners, changes of membership. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const membershipFile = "src/server/consensus/membership.ts";
 const reconfiguration = "src/server/consensus/common/reconfiguration.ts";
 
-export const membership: readonly Defect[] = [
+export const membership: readonly Mutant[] = [
   {
     name: "learner-counted",
-    room: "consensus",
-    what: "What learners hold counts as if they were voters: entries are committed that a minority of voters has.",
+    module: "consensus",
+    description:
+      "What learners hold counts as if they were voters: entries are committed that a minority of voters has.",
     source: "Raft thesis §4.2.1; etcd-io/etcd#10998",
     engine: "any",
     patches: [
@@ -35,8 +36,8 @@ export const membership: readonly Defect[] = [
   },
   {
     name: "half-is-a-majority",
-    room: "consensus",
-    what: "In a group of even size half of the members decide: both halves of a partition have a leader.",
+    module: "consensus",
+    description: "In a group of even size half of the members decide: both halves of a partition have a leader.",
     source: "databendlabs/openraft#1802 (a quorum too small); Lamport, Paxos made simple §2.2",
     engine: "any",
     patches: [
@@ -49,8 +50,9 @@ export const membership: readonly Defect[] = [
   },
   {
     name: "joint-by-one-majority",
-    room: "consensus",
-    what: "In a joint configuration the majority of either set commits: two majorities that share nobody decide.",
+    module: "consensus",
+    description:
+      "In a joint configuration the majority of either set commits: two majorities that share nobody decide.",
     source: "Raft paper §6; etcd-io/raft#372",
     engine: "any",
     patches: [
@@ -73,8 +75,9 @@ export const membership: readonly Defect[] = [
   },
   {
     name: "joint-elects-by-new-set",
-    room: "consensus",
-    what: "In a joint configuration the incoming voters alone elect: the outgoing ones elect another in the same epoch.",
+    module: "consensus",
+    description:
+      "In a joint configuration the incoming voters alone elect: the outgoing ones elect another in the same epoch.",
     source: "Raft paper §6, figure 11",
     engine: "any",
     patches: [
@@ -87,8 +90,9 @@ export const membership: readonly Defect[] = [
   },
   {
     name: "change-before-own-entry",
-    room: "consensus",
-    what: "A new leader changes the membership before an entry of its own is committed: two changes miss each other.",
+    module: "consensus",
+    description:
+      "A new leader changes the membership before an entry of its own is committed: two changes miss each other.",
     source: "The bug in single-server membership changes, raft-dev t4xj6dJTP6E; baidu/braft#182",
     engine: "raft",
     patches: [
@@ -103,8 +107,9 @@ export const membership: readonly Defect[] = [
   },
   {
     name: "overlapping-changes",
-    room: "consensus",
-    what: "The next change of membership does not wait until the last is committed: majorities that share nobody.",
+    module: "consensus",
+    description:
+      "The next change of membership does not wait until the last is committed: majorities that share nobody.",
     source: "Raft thesis §4.1; etcd-io/etcd#7625",
     engine: "raft",
     patches: [
@@ -117,8 +122,9 @@ export const membership: readonly Defect[] = [
   },
   {
     name: "configuration-not-rolled-back",
-    room: "consensus",
-    what: "A configuration whose entry is dropped stays in force: the member counts with peers that were never agreed on.",
+    module: "consensus",
+    description:
+      "A configuration whose entry is dropped stays in force: the member counts with peers that were never agreed on.",
     source: "dqlite test_replication.c recvRollbackConfiguration; databendlabs/openraft#920",
     engine: "raft",
     patches: [
@@ -131,8 +137,9 @@ export const membership: readonly Defect[] = [
   },
   {
     name: "removed-member-disturbs",
-    room: "consensus",
-    what: "Members help anybody who asks into leadership, also one that was removed or cut off: leaders fall for no reason.",
+    module: "consensus",
+    description:
+      "Members help anybody who asks into leadership, also one that was removed or cut off: leaders fall for no reason.",
     source: "Raft thesis §4.2.3; hashicorp/raft#524, #526",
     engine: "raft",
     patches: [
@@ -143,7 +150,7 @@ export const membership: readonly Defect[] = [
       },
       {
         file: "src/server/consensus/raft/election.ts",
-        text: "  if (envelope.epoch < s.epoch || (!m.transfer && isBound(s, from))) {",
+        text: "  if (envelope.epoch < s.epoch || (!m.transfer && isBoundToLeader(s, from))) {",
         replacement: "  if (envelope.epoch < s.epoch) {",
       },
       {

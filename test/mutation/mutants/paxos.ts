@@ -1,5 +1,5 @@
 /** Multi-Paxos: ballots, promises, acceptances, and what a new leader makes of them. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const proposer = "src/server/consensus/paxos/proposer.ts";
 const choice = "src/server/consensus/paxos/choice.ts";
@@ -11,11 +11,12 @@ const candidacy = "src/server/consensus/paxos/candidacy.ts";
 const HIGHEST_ROUND = "      if (best === null || slot.round > best.round) best = slot;";
 
 /** What a promise is worth: phase 1. */
-const promises: readonly Defect[] = [
+const promises: readonly Mutant[] = [
   {
     name: "promise-before-durable",
-    room: "consensus",
-    what: "A promise leaves while it is on its way to the disk: a crash takes it back, and older ballots are accepted again.",
+    module: "consensus",
+    description:
+      "A promise leaves while it is on its way to the disk: a crash takes it back, and older ballots are accepted again.",
     source: "Lamport, Paxos Made Simple §2.5 (stable storage); phxpaxos acceptor.cpp OnPrepare",
     engine: "paxos",
     patches: [
@@ -28,8 +29,9 @@ const promises: readonly Defect[] = [
   },
   {
     name: "promise-not-saved",
-    room: "consensus",
-    what: "A promise is given and never written: after a restart the acceptor promises the same ballot to another proposer.",
+    module: "consensus",
+    description:
+      "A promise is given and never written: after a restart the acceptor promises the same ballot to another proposer.",
     source: "Lamport, Paxos Made Simple §2.5; palantir/atlasdb#1508",
     engine: "paxos",
     patches: [
@@ -42,8 +44,9 @@ const promises: readonly Defect[] = [
   },
   {
     name: "ballot-used-again",
-    room: "consensus",
-    what: "A proposer prepares a ballot that is not on its disk: after a restart it proposes other values in the same one.",
+    module: "consensus",
+    description:
+      "A proposer prepares a ballot that is not on its disk: after a restart it proposes other values in the same one.",
     source: "haraldng/omnipaxos ballot_leader_election.rs, RECOVERY_ROUND; Chandra et al., Paxos Made Live §4",
     engine: "paxos",
     patches: [
@@ -61,8 +64,9 @@ const promises: readonly Defect[] = [
   },
   {
     name: "late-promise-counts",
-    room: "consensus",
-    what: "A promise for an earlier ballot of the same proposer counts for the present one: two may lead, on the word of one.",
+    module: "consensus",
+    description:
+      "A promise for an earlier ballot of the same proposer counts for the present one: two may lead, on the word of one.",
     source: "Lamport, Paxos Made Simple §2.2; trex PrepareResponse property tests",
     engine: "paxos",
     patches: [
@@ -75,8 +79,9 @@ const promises: readonly Defect[] = [
   },
   {
     name: "promise-part-taken-for-the-whole",
-    room: "consensus",
-    what: "Of a promise in several messages the first part counts as all of it: what the others report is overwritten.",
+    module: "consensus",
+    description:
+      "Of a promise in several messages the first part counts as all of it: what the others report is overwritten.",
     source: "josehu07/summerset multipaxos/mod.rs (PrepareReply relies on the order of TCP)",
     engine: "paxos",
     patches: [
@@ -90,8 +95,9 @@ const promises: readonly Defect[] = [
   },
   {
     name: "prepare-behind-the-own-log",
-    room: "consensus",
-    what: "Phase 1 asks only for slots behind the proposer's own last one: what others accepted in its gaps is overwritten.",
+    module: "consensus",
+    description:
+      "Phase 1 asks only for slots behind the proposer's own last one: what others accepted in its gaps is overwritten.",
     source: "Kirsch and Amir, Paxos for System Builders (2008), recovery over all open slots; JPaxos doPrepareThisView",
     engine: "paxos",
     patches: [
@@ -116,16 +122,17 @@ const promises: readonly Defect[] = [
   },
   {
     name: "untrusted-acceptor-promises",
-    room: "consensus",
-    what: "An acceptor that lost what it had accepted promises as if it had accepted nothing: chosen values are not reported.",
+    module: "consensus",
+    description:
+      "An acceptor that lost what it had accepted promises as if it had accepted nothing: chosen values are not reported.",
     source: "Chandra et al., Paxos Made Live §5.1 (disk corruption); Michael et al., Recovering Shared Objects (2017)",
     engine: "paxos",
-    habitat: "lost writes",
+    profile: "lost writes",
     patches: [
       {
         file: proposer,
-        text: "s.leader !== 0n || s.untrusted || !isAnswerable",
-        replacement: "s.leader !== 0n || !isAnswerable",
+        text: "s.leader !== 0n || s.untrusted || !hasRequestedSlots",
+        replacement: "s.leader !== 0n || !hasRequestedSlots",
       },
       {
         file: "src/server/consensus/paxos/election.ts",
@@ -136,28 +143,30 @@ const promises: readonly Defect[] = [
   },
   {
     name: "lease-promise-forgotten-in-phase-1",
-    room: "consensus",
-    what: "An acceptor that is bound to a leader's lease promises to another: the old leader answers reads that miss writes.",
+    module: "consensus",
+    description:
+      "An acceptor that is bound to a leader's lease promises to another: the old leader answers reads that miss writes.",
     source: "Moraru, Andersen and Kaminsky, Paxos Quorum Leases (2014); summerset leaderlease.rs",
     engine: "paxos",
-    habitat: "leases at their ends",
+    profile: "leases at their ends",
     patches: [
       {
         file: proposer,
-        text: "  if (round < s.round || (!m.transfer && isBound(s, from))) return",
+        text: "  if (round < s.round || (!m.transfer && isBoundToLeader(s, from))) return",
         replacement: "  if (round < s.round) return",
       },
       {
         file: "src/server/consensus/paxos/election.ts",
-        text: "!s.diskStalled && !isBound(s, from);",
+        text: "!s.diskStalled && !isBoundToLeader(s, from);",
         replacement: "!s.diskStalled;",
       },
     ],
   },
   {
     name: "phase-1-forgets-flexible-quorums",
-    room: "consensus",
-    what: "With fewer acceptances to choose a value, phase 1 goes on with a majority: a new leader may hear of none of them.",
+    module: "consensus",
+    description:
+      "With fewer acceptances to choose a value, phase 1 goes on with a majority: a new leader may hear of none of them.",
     source: "Howard, Malkhi and Spiegelman, Flexible Paxos (2016); tigerbeetle vsr.zig quorums()",
     engine: "paxos",
     patches: [
@@ -176,37 +185,40 @@ const promises: readonly Defect[] = [
 ];
 
 /** What a new leader proposes for open slots. */
-const choices: readonly Defect[] = [
+const choices: readonly Mutant[] = [
   {
     name: "lowest-ballot-chosen",
-    room: "consensus",
-    what: "Of several values in a slot the one of the lowest ballot is proposed again: a chosen one may be replaced.",
+    module: "consensus",
+    description:
+      "Of several values in a slot the one of the lowest ballot is proposed again: a chosen one may be replaced.",
     source: "Lamport, Paxos Made Simple, P2c",
     engine: "paxos",
-    habitat: "tails of old leaders",
+    profile: "tails of old leaders",
     patches: [{ file: choice, text: HIGHEST_ROUND, replacement: HIGHEST_ROUND.replace(">", "<") }],
   },
   {
     name: "own-value-preferred",
-    room: "consensus",
-    what: "A new leader prefers what it accepted itself to values of higher ballots that others report.",
+    module: "consensus",
+    description: "A new leader prefers what it accepted itself to values of higher ballots that others report.",
     source: "Lamport, Paxos Made Simple, P2c; Kirsch and Amir, Paxos for System Builders (2008)",
     engine: "paxos",
-    habitat: "tails of old leaders",
+    profile: "tails of old leaders",
     patches: [{ file: choice, text: HIGHEST_ROUND, replacement: "      if (best === null) best = slot;" }],
   },
   {
     name: "reports-not-read",
-    room: "consensus",
-    what: "A new leader counts promises and does not look at what they report: it puts new commands into accepted slots.",
+    module: "consensus",
+    description:
+      "A new leader counts promises and does not look at what they report: it puts new commands into accepted slots.",
     source: "van Renesse and Altinbuken, Paxos Made Moderately Complex (2015), pmax",
     engine: "paxos",
     patches: [{ file: proposer, text: "  return reports;\n", replacement: "  return reports.slice(0, 1);\n" }],
   },
   {
     name: "accepted-value-taken-for-a-gap",
-    room: "consensus",
-    what: "A slot that only a minority of the promises reports gets a no-op: the others of its quorum were just not asked.",
+    module: "consensus",
+    description:
+      "A slot that only a minority of the promises reports gets a no-op: the others of its quorum were just not asked.",
     source: "Lamport, Paxos Made Simple §2.2 (any value reported binds); JPaxos fillWithNoOperation",
     engine: "paxos",
     patches: [
@@ -221,40 +233,41 @@ const choices: readonly Defect[] = [
   },
   {
     name: "falling-value-of-the-lower-ballot-kept",
-    room: "consensus",
-    what: "Of two values whose epochs fall the one of the higher ballot is dropped: it may have been chosen.",
+    module: "consensus",
+    description: "Of two values whose epochs fall the one of the higher ballot is dropped: it may have been chosen.",
     source: "Lamport, Paxos Made Simple, P2c; docs/internals/paxos.md, I1",
     engine: "paxos",
     patches: [
       {
         file: "src/server/consensus/paxos/monotonic-epochs.ts",
-        text: "      if (before.round > slot.round) {",
-        replacement: "      if (before.round < slot.round) {",
+        text: "      if (previous.round > slot.round) {",
+        replacement: "      if (previous.round < slot.round) {",
       },
     ],
   },
 ];
 
 /** What an acceptance is worth: phase 2. */
-const acceptances: readonly Defect[] = [
+const acceptances: readonly Mutant[] = [
   {
     name: "acceptance-before-durable",
-    room: "consensus",
-    what: "An acceptance leaves while it is on its way to the disk: a crash of two takes back what was decided.",
+    module: "consensus",
+    description: "An acceptance leaves while it is on its way to the disk: a crash of two takes back what was decided.",
     source: "Lamport, Paxos Made Simple §2.5; phxpaxos acceptor.cpp OnAccept",
     engine: "paxos",
     patches: [
       {
         file: replication,
-        text: "held: heldIn(s, ack.round) }, s.barrier);",
-        replacement: "held: heldIn(s, ack.round) });",
+        text: "held: lastHeldSlot(s, ack.round) }, s.barrier);",
+        replacement: "held: lastHeldSlot(s, ack.round) });",
       },
     ],
   },
   {
     name: "proposer-counts-itself-early",
-    room: "consensus",
-    what: "A leader counts its own acceptance before that is on its disk: together with one other it decides what it may lose.",
+    module: "consensus",
+    description:
+      "A leader counts its own acceptance before that is on its disk: together with one other it decides what it may lose.",
     source: "etcd-io/etcd#14370; Paxos Made Live §5.1",
     engine: "paxos",
     patches: [
@@ -267,8 +280,9 @@ const acceptances: readonly Defect[] = [
   },
   {
     name: "taken-over-value-counted-in-its-old-ballot",
-    room: "consensus",
-    what: "A leader counts itself for values it took over, while its disk still says it accepted them in an older ballot.",
+    module: "consensus",
+    description:
+      "A leader counts itself for values it took over, while its disk still says it accepted them in an older ballot.",
     source: "JPaxos doPrepareThisView (propose and journal again under the new view)",
     engine: "paxos",
     patches: [
@@ -281,8 +295,9 @@ const acceptances: readonly Defect[] = [
   },
   {
     name: "new-ballot-of-an-old-value-not-saved",
-    room: "consensus",
-    what: "A value accepted again in a higher ballot keeps its old one on disk: a later leader prefers another to it.",
+    module: "consensus",
+    description:
+      "A value accepted again in a higher ballot keeps its old one on disk: a later leader prefers another to it.",
     source: "Lamport, Paxos Made Simple §2.5; trex Journal (accepts are written again)",
     engine: "paxos",
     patches: [
@@ -295,16 +310,17 @@ const acceptances: readonly Defect[] = [
   },
   {
     name: "acceptances-of-ballots-added-up",
-    room: "consensus",
-    what: "An acceptor acknowledges whatever it holds, of any ballot: acceptances of different ones choose a value together.",
+    module: "consensus",
+    description:
+      "An acceptor acknowledges whatever it holds, of any ballot: acceptances of different ones choose a value together.",
     source: "Lamport, The Part-Time Parliament §2; Paxos.tla ChosenAt",
     engine: "paxos",
     patches: [
       {
         file: replication,
-        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: heldIn(s, ack.round) }, s.barrier);',
+        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: lastHeldSlot(s, ack.round) }, s.barrier);',
         replacement:
-          "  let held = heldIn(s, ack.round);\n" +
+          "  let held = lastHeldSlot(s, ack.round);\n" +
           "  while (held < s.log.lastIndex && s.ballots.at(held + 1) !== 0) held++;\n" +
           '  s.send(ack.to, { type: "accepted", session: ack.session, held }, s.barrier);',
       },
@@ -312,55 +328,63 @@ const acceptances: readonly Defect[] = [
   },
   {
     name: "gap-acknowledged",
-    room: "consensus",
-    what: "An acceptor that holds a late slot acknowledges those before it, too, although one of them never arrived.",
+    module: "consensus",
+    description:
+      "An acceptor that holds a late slot acknowledges those before it, too, although one of them never arrived.",
     source: "haraldng/omnipaxos util.rs MessageStatus (DroppedPreceding); trex takeWhile(chosen)",
     engine: "paxos",
     patches: [
       {
         file: replication,
-        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: heldIn(s, ack.round) }, s.barrier);',
+        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: lastHeldSlot(s, ack.round) }, s.barrier);',
         replacement:
-          "  const held = s.ballots.lastRound === ack.round ? s.log.lastIndex : heldIn(s, ack.round);\n" +
+          "  const held = s.ballots.lastRound === ack.round ? s.log.lastIndex : lastHeldSlot(s, ack.round);\n" +
           '  s.send(ack.to, { type: "accepted", session: ack.session, held }, s.barrier);',
       },
     ],
   },
   {
     name: "old-proposal-in-the-new-ballot",
-    room: "consensus",
-    what: "A late proposal of a deposed leader is not refused, but taken as one of the ballot that was promised since.",
+    module: "consensus",
+    description:
+      "A late proposal of a deposed leader is not refused, but taken as one of the ballot that was promised since.",
     source: "Lamport, Paxos Made Simple, P1a; trex AcceptPropertyTests",
     engine: "paxos",
     patches: [
       {
         file: replication,
-        text: '  if (round < s.round) {\n    s.send(from, { type: "nack", asked: round });\n    return true;\n  }\n',
+        text:
+          "  if (round < s.round) {\n" +
+          '    s.send(from, { type: "nack", requestedRound: round });\n' +
+          "    return true;\n" +
+          "  }\n",
         replacement: "  if (round < s.round) return accept(s, from, s.round, m.entries);\n",
       },
     ],
   },
   {
     name: "decided-index-believed",
-    room: "consensus",
-    what: "A leader's decided index is believed of whatever lies in those slots here, also of values of other ballots.",
+    module: "consensus",
+    description:
+      "A leader's decided index is believed of whatever lies in those slots here, also of values of other ballots.",
     source: "research on catch-up: trex Fixed(slot, ballot); JPaxos CatchUp.java; etcd-io/etcd#10166",
     engine: "paxos",
     patches: [
       {
         file: acceptor,
-        text: "  const index = Math.min(s.toldDecided, heldIn(s, s.round));",
-        replacement: "  const index = Math.min(s.toldDecided, s.log.lastIndex);",
+        text: "  const index = Math.min(s.leaderDecided, lastHeldSlot(s, s.round));",
+        replacement: "  const index = Math.min(s.leaderDecided, s.log.lastIndex);",
       },
     ],
   },
   {
     name: "decided-index-outlives-its-values",
-    room: "consensus",
-    what: "A decided index that was saved is believed of a log that lost its last writes: older values are given out there.",
+    module: "consensus",
+    description:
+      "A decided index that was saved is believed of a log that lost its last writes: older values are given out there.",
     source: "found by the simulator: seed 200596 with Paxos",
     engine: "paxos",
-    habitat: "lost writes",
+    profile: "lost writes",
     patches: [
       {
         file: "src/server/consensus/common/state.ts",
@@ -371,11 +395,11 @@ const acceptances: readonly Defect[] = [
   },
   {
     name: "former-life-counts",
-    room: "consensus",
-    what: "What an acceptor acknowledged before its restart goes on to count: a wiped disk holds nothing of it.",
+    module: "consensus",
+    description: "What an acceptor acknowledged before its restart goes on to count: a wiped disk holds nothing of it.",
     source: "palantir/atlasdb#1508; Michael et al., Recovering Shared Objects (2017)",
     engine: "paxos",
-    habitat: "lost writes",
+    profile: "lost writes",
     patches: [
       {
         file: "src/server/consensus/common/progress.ts",
@@ -386,8 +410,9 @@ const acceptances: readonly Defect[] = [
   },
   {
     name: "learner-accepts-for-voters",
-    room: "consensus",
-    what: "Acceptances of learners count as those of voters do: a value is decided that no quorum of voters has.",
+    module: "consensus",
+    description:
+      "Acceptances of learners count as those of voters do: a value is decided that no quorum of voters has.",
     source: "Lamport, Paxos Made Simple §2.3 (learners are no acceptors)",
     engine: "paxos",
     patches: [
@@ -406,33 +431,35 @@ const acceptances: readonly Defect[] = [
   },
   {
     name: "reads-before-the-own-no-op",
-    room: "consensus",
-    what: "A new leader answers reads before a value of its own ballot is decided: it may not know what others decided.",
+    module: "consensus",
+    description:
+      "A new leader answers reads before a value of its own ballot is decided: it may not know what others decided.",
     source: "Chandra et al., Paxos Made Live §5.2; summerset quorumread.rs",
     engine: "paxos",
     patches: [
       {
         file: "src/server/consensus/common/reads.ts",
-        text: "  if (!s.settled) lead.reads.park(asker);\n  else if (leaseHolds",
-        replacement: "  if (leaseHolds",
+        text: "  if (!s.settled) lead.reads.park(origin);\n  else if (hasValidLease",
+        replacement: "  if (hasValidLease",
       },
     ],
   },
 ];
 
 /** Changes of membership. */
-const memberships: readonly Defect[] = [
+const memberships: readonly Mutant[] = [
   {
     name: "no-phase-1-with-new-members",
-    room: "consensus",
-    what: "Who finds an undecided change of membership stands without asking the members that it brings: they may have a leader.",
+    module: "consensus",
+    description:
+      "Who finds an undecided change of membership stands without asking the members that it brings: they may have a leader.",
     source: "Lamport, Malkhi and Zhou, Reconfiguring a State Machine (2010), §3; docs/internals/paxos.md, rule 2",
     engine: "paxos",
-    habitat: "members that change",
+    profile: "members that change",
     patches: [
       {
         file: proposer,
-        text: "    if (!mayGoOn(s, candidacy, next) || !isPromised(s, candidacy, next)) return;\n",
+        text: "    if (!continueOrStepDown(s, candidacy, next) || !hasPromiseQuorum(s, candidacy, next)) return;\n",
         replacement: "",
       },
       {
@@ -449,8 +476,9 @@ const memberships: readonly Defect[] = [
   },
   {
     name: "decided-change-not-saved",
-    room: "consensus",
-    what: "That a change of membership is decided is not written with what comes behind it: a restart takes the old members.",
+    module: "consensus",
+    description:
+      "That a change of membership is decided is not written with what comes behind it: a restart takes the old members.",
     source: "Howard et al., Liskov's Viewstamped Replication Revisited §7; docs/internals/paxos.md, rule 1",
     engine: "paxos",
     patches: [
@@ -463,4 +491,4 @@ const memberships: readonly Defect[] = [
   },
 ];
 
-export const paxos: readonly Defect[] = [...promises, ...choices, ...acceptances, ...memberships];
+export const paxos: readonly Mutant[] = [...promises, ...choices, ...acceptances, ...memberships];

@@ -1,29 +1,30 @@
 /** Locks, counters and the like: who holds, who is next, what counts once. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
-const admission = "src/client/coordination/with-session.ts";
+const withSession = "src/client/coordination/with-session.ts";
 const hold = "src/client/coordination/hold.ts";
 const holdState = "src/client/coordination/hold-state.ts";
-const line = "src/client/coordination/wait-queue.ts";
+const waitQueue = "src/client/coordination/wait-queue.ts";
 const renewal = "src/client/session/renewal.ts";
-const settledWrites = "src/client/session/exactly-once-writer.ts";
+const exactlyOnceWriter = "src/client/session/exactly-once-writer.ts";
 
-export const recipes: readonly Defect[] = [
+export const recipes: readonly Mutant[] = [
   {
     name: "lock-without-lease-check",
-    room: "coordination",
-    what: "Who waits for a lock is let in when nobody is before it, though its own lease, and place, are long gone.",
+    module: "coordination",
+    description:
+      "Who waits for a lock is let in when nobody is before it, though its own lease, and place, are long gone.",
     source: "Jepsen, etcd 3.4.3 (2020); etcd-io/etcd#11456",
     engine: "any",
-    habitat: "recipes",
+    profile: "recipes",
     patches: [
       {
-        file: line,
+        file: waitQueue,
         text: "    const request = { compare: [isCreatedAt(place.key, place.revision)], success: reads, failure: [] };",
         replacement: "    const request = { compare: [], success: reads, failure: [] };",
       },
       {
-        file: admission,
+        file: withSession,
         text: "    using ctx = new OperationContext(clock, {}, outerCtx, session);",
         replacement: "    using ctx = new OperationContext(clock, {}, outerCtx);",
       },
@@ -32,14 +33,15 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "predecessor-gone-is-turn",
-    room: "coordination",
-    what: "A waiter takes it for its turn that the one before it is gone, who may have given up without ever having held.",
+    module: "coordination",
+    description:
+      "A waiter takes it for its turn that the one before it is gone, who may have given up without ever having held.",
     source: "etcd-io/etcd#16221",
     engine: "any",
-    habitat: "recipes",
+    profile: "recipes",
     patches: [
       {
-        file: line,
+        file: waitQueue,
         text: "        await this.gone(ahead.key, view.revision, ctx);\n        backoff.reset();",
         replacement: "        await this.gone(ahead.key, view.revision, ctx);\n        return place;",
       },
@@ -47,11 +49,11 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "writer-passes-writer",
-    room: "coordination",
-    what: "A writer waits for the readers before it, but not for writers: two write at once.",
+    module: "coordination",
+    description: "A writer waits for the readers before it, but not for writers: two write at once.",
     source: "etcd-io/etcd#16221",
     engine: "any",
-    habitat: "recipes",
+    profile: "recipes",
     patches: [
       {
         file: "src/client/coordination/read-write-lock.ts",
@@ -62,14 +64,15 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "release-deletes-anothers-key",
-    room: "coordination",
-    what: "A release deletes the key by its name, whoever has made it: repeated, it takes the office of the next.",
+    module: "coordination",
+    description:
+      "A release deletes the key by its name, whoever has made it: repeated, it takes the office of the next.",
     source: "redis.io, distributed locks: release only what is still one's own",
     engine: "any",
-    habitat: "lost answers",
+    profile: "lost answers",
     patches: [
       {
-        file: settledWrites,
+        file: exactlyOnceWriter,
         text: "    const request = { compare: [isSame], success: [deleteOp(key)], failure: [] };",
         replacement: "    const request = { compare: [isSame].slice(1), success: [deleteOp(key)], failure: [] };",
       },
@@ -77,11 +80,11 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "released-before-told",
-    room: "coordination",
-    what: "A release deletes the key first and aborts the signal when that is done: meanwhile two hold it.",
+    module: "coordination",
+    description: "A release deletes the key first and aborts the signal when that is done: meanwhile two hold it.",
     source: "client/coordination/hold.ts",
     engine: "any",
-    habitat: "recipes",
+    profile: "recipes",
     patches: [
       {
         file: holdState,
@@ -92,11 +95,12 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "session-counts-from-the-answer",
-    room: "coordination",
-    what: "A session counts its whole time from when a renewal was answered, not from when it left, with no margin: it ends too late.",
+    module: "coordination",
+    description:
+      "A session counts its whole time from when a renewal was answered, not from when it left, with no margin: it ends too late.",
     source: "Gray and Cheriton 1989, leases; etcd clientv3 lease.go, KeepAlive",
     engine: "any",
-    habitat: "late answers",
+    profile: "late answers",
     patches: [
       {
         file: renewal,
@@ -107,11 +111,12 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "holder-trusts-a-timer",
-    room: "coordination",
-    what: "Whether a lock is held is left to a timer: a process that was paused writes on before the timer has fired.",
+    module: "coordination",
+    description:
+      "Whether a lock is held is left to a timer: a process that was paused writes on before the timer has fired.",
     source: "Kleppmann 2016, how to do distributed locking",
     engine: "any",
-    habitat: "pauses",
+    profile: "pauses",
     patches: [
       {
         file: holdState,
@@ -122,14 +127,14 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "add-retried-blindly",
-    room: "coordination",
-    what: "A write whose answer was lost is sent again without a look whether it was made: an add counts twice.",
+    module: "coordination",
+    description: "A write whose answer was lost is sent again without a look whether it was made: an add counts twice.",
     source: "Jepsen, jetcd 0.8.2",
     engine: "any",
-    habitat: "recipes",
+    profile: "recipes",
     patches: [
       {
-        file: settledWrites,
+        file: exactlyOnceWriter,
         text: "if (this.#isOwn(kv, mark, before)) return kv.modRevision;",
         replacement: "if (kv === null && ctx.isDone) return 0;",
       },
@@ -137,14 +142,15 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "gate-not-moved",
-    room: "coordination",
-    what: "After a lost answer it is only looked whether the write was made: one that is still on its way comes later.",
+    module: "coordination",
+    description:
+      "After a lost answer it is only looked whether the write was made: one that is still on its way comes later.",
     source: "client/session/exactly-once-writer.ts; etcd-io/jetcd retries",
     engine: "any",
-    habitat: "lost answers",
+    profile: "lost answers",
     patches: [
       {
-        file: settledWrites,
+        file: exactlyOnceWriter,
         text: "const isFinal = wasAnswered || (await this.#tryMove());",
         replacement: "const isFinal = true;",
       },
@@ -152,23 +158,25 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "place-not-left",
-    room: "coordination",
-    what: "Who gives up waiting keeps its place in the line: all behind it wait for one who will never come.",
+    module: "coordination",
+    description: "Who gives up waiting keeps its place in the line: all behind it wait for one who will never come.",
     source: "etcd-io/etcd#8626, keys of cancelled waiters",
     engine: "any",
-    habitat: "recipes",
-    patches: [{ file: line, text: "      this.leave(place);\n      throw error;", replacement: "      throw error;" }],
+    profile: "recipes",
+    patches: [
+      { file: waitQueue, text: "      this.leave(place);\n      throw error;", replacement: "      throw error;" },
+    ],
   },
   {
     name: "late-place-kept",
-    room: "coordination",
-    what: "Who gives up before it is known whether it got a place does not go back to leave it.",
+    module: "coordination",
+    description: "Who gives up before it is known whether it got a place does not go back to leave it.",
     source: "client/session/exactly-once-writer.ts",
     engine: "any",
-    habitat: "lost answers",
+    profile: "lost answers",
     patches: [
       {
-        file: settledWrites,
+        file: exactlyOnceWriter,
         text: "        if (settled.applied) await this.deleteIf(",
         replacement: "        if (!settled.applied) await this.deleteIf(",
       },
@@ -176,11 +184,11 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "semaphore-lets-in-too-many",
-    room: "coordination",
-    what: "A semaphore lets in whoever comes while any permit is free, however many it wants.",
+    module: "coordination",
+    description: "A semaphore lets in whoever comes while any permit is free, however many it wants.",
     source: "client/coordination/semaphore.ts",
     engine: "any",
-    habitat: "recipes",
+    profile: "recipes",
     patches: [
       {
         file: "src/client/coordination/semaphore.ts",
@@ -191,11 +199,12 @@ export const recipes: readonly Defect[] = [
   },
   {
     name: "guard-not-checked",
-    room: "coordination",
-    what: "A guarded write is made whether or not the lock is held still: a paused holder overwrites what the next one wrote.",
+    module: "coordination",
+    description:
+      "A guarded write is made whether or not the lock is held still: a paused holder overwrites what the next one wrote.",
     source: "Burrows 2006, Chubby's sequencers",
     engine: "any",
-    habitat: "late answers",
+    profile: "late answers",
     patches: [
       {
         file: "src/client/coordination/guard.ts",

@@ -1,18 +1,18 @@
 /** Recovery and offline repair after damage to a majority. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const chain = "src/server/persistence/segment-chain.ts";
 const open = "src/server/persistence/open-storage.ts";
 const source = "Alagappan et al., Protocol-Aware Recovery (FAST 2018)";
 
-export const repair: readonly Defect[] = [
+export const repair: readonly Mutant[] = [
   {
     name: "segments-after-damage-deleted",
-    room: "storage",
-    what: "Recovery deletes the segments after a damaged one. If every member does, their entries are gone.",
+    module: "storage",
+    description: "Recovery deletes the segments after a damaged one. If every member does, their entries are gone.",
     source,
     engine: "any",
-    habitat: "power failures",
+    profile: "power failures",
     patches: [
       {
         file: chain,
@@ -23,11 +23,11 @@ export const repair: readonly Defect[] = [
   },
   {
     name: "damaged-segment-cut",
-    room: "storage",
-    what: "Recovery truncates a segment at the damage and keeps no copy of the intact entries after it.",
+    module: "storage",
+    description: "Recovery truncates a segment at the damage and keeps no copy of the intact entries after it.",
     source,
     engine: "any",
-    habitat: "power failures",
+    profile: "power failures",
     patches: [
       {
         file: chain,
@@ -43,11 +43,11 @@ export const repair: readonly Defect[] = [
   },
   {
     name: "repair-hides-missing-entries",
-    room: "storage",
-    what: "A repair that stops at an entry without an intact copy reports that nothing is missing.",
+    module: "storage",
+    description: "A repair that stops at an entry without an intact copy reports that nothing is missing.",
     source: "Ganesan et al., Redundancy does not imply fault tolerance (FAST 2017)",
     engine: "any",
-    habitat: "power failures",
+    profile: "power failures",
     patches: [
       {
         file: "src/server/member/repair/rebuild.ts",
@@ -58,11 +58,11 @@ export const repair: readonly Defect[] = [
   },
   {
     name: "repair-prefers-stale-entries",
-    room: "storage",
-    what: "Where logs disagree, a repair takes the entry of a deposed leader instead of the committed one.",
+    module: "storage",
+    description: "Where logs disagree, a repair takes the entry of a deposed leader instead of the committed one.",
     source: "Ongaro and Ousterhout, In search of an understandable consensus algorithm, figure 7",
     engine: "any",
-    habitat: "leaders that fall",
+    profile: "leaders that fall",
     patches: [
       {
         file: "src/server/member/repair/candidates.ts",

@@ -1,14 +1,15 @@
 /** The log: appending, acknowledging, committing, catching up. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const replicationFile = "src/server/consensus/raft/replication.ts";
 const snapshotFile = "src/server/consensus/raft/snapshot.ts";
 
-export const replication: readonly Defect[] = [
+export const replication: readonly Mutant[] = [
   {
     name: "figure-8",
-    room: "consensus",
-    what: "An entry of an older epoch is committed because a majority has it; a later leader may still overwrite it.",
+    module: "consensus",
+    description:
+      "An entry of an older epoch is committed because a majority has it; a later leader may still overwrite it.",
     source: "Raft paper §5.4.2, figure 8; logcabin#44",
     engine: "raft",
     patches: [
@@ -21,8 +22,9 @@ export const replication: readonly Defect[] = [
   },
   {
     name: "ack-before-durable",
-    room: "consensus",
-    what: "A follower acknowledges entries that are on their way to its disk: a crash of two loses what was answered.",
+    module: "consensus",
+    description:
+      "A follower acknowledges entries that are on their way to its disk: a crash of two loses what was answered.",
     source: "Raft thesis §10.2.1; etcd-io/raft raft.go `send` (msgsAfterAppend)",
     engine: "raft",
     patches: [
@@ -35,8 +37,9 @@ export const replication: readonly Defect[] = [
   },
   {
     name: "leader-counts-itself-early",
-    room: "consensus",
-    what: "A leader counts its own copy before it is on its disk: in a cluster of one every acknowledged write may be lost.",
+    module: "consensus",
+    description:
+      "A leader counts its own copy before it is on its disk: in a cluster of one every acknowledged write may be lost.",
     source: "etcd-io/etcd#14370",
     engine: "raft",
     patches: [
@@ -49,23 +52,25 @@ export const replication: readonly Defect[] = [
   },
   {
     name: "durable-index-aba",
-    room: "consensus",
-    what: "A write that was overtaken by a truncation still counts as the place where it was: durable before it is.",
+    module: "consensus",
+    description:
+      "A write that was overtaken by a truncation still counts as the place where it was: durable before it is.",
     source: "etcd-io/raft testdata/async_storage_writes_append_aba_race.txt",
     engine: "raft",
-    habitat: "tails of old leaders",
+    profile: "tails of old leaders",
     patches: [
       {
         file: "src/server/consensus/common/writes.ts",
-        text: "    for (const write of this.#underway) write.lastIndex = Math.min(write.lastIndex, index - 1);\n",
+        text: "    for (const write of this.#inflight) write.lastIndex = Math.min(write.lastIndex, index - 1);\n",
         replacement: "",
       },
     ],
   },
   {
     name: "duplicate-append-truncates",
-    room: "consensus",
-    what: "A late append drops what follows the entries in it, although they are the same: acknowledged entries go.",
+    module: "consensus",
+    description:
+      "A late append drops what follows the entries in it, although they are the same: acknowledged entries go.",
     source: "Raft paper, figure 2, AppendEntries step 3; microsoft/CCF#5674",
     engine: "raft",
     patches: [
@@ -78,8 +83,9 @@ export const replication: readonly Defect[] = [
   },
   {
     name: "truncation-below-commit",
-    room: "consensus",
-    what: "An append that begins in what is committed replaces it: committed entries are dropped and written anew.",
+    module: "consensus",
+    description:
+      "An append that begins in what is committed replaces it: committed entries are dropped and written anew.",
     source: "etcd-io/raft handleAppendEntries (index below committed); etcd-io/etcd#13509",
     engine: "raft",
     patches: [
@@ -98,25 +104,27 @@ export const replication: readonly Defect[] = [
   },
   {
     name: "conflict-not-truncated",
-    room: "consensus",
-    what: "A follower keeps its own entries where the leader's differ, and acknowledges the leader's: logs diverge.",
+    module: "consensus",
+    description:
+      "A follower keeps its own entries where the leader's differ, and acknowledges the leader's: logs diverge.",
     source: "Raft paper §5.3, figure 7",
     engine: "raft",
     patches: [
       {
         file: replicationFile,
-        text: "    if (entry.index <= s.log.lastIndex) dropFrom(s, entry.index);",
+        text: "    if (entry.index <= s.log.lastIndex) truncateConflict(s, entry.index);",
         replacement: "    if (entry.index <= s.log.lastIndex) continue;",
       },
     ],
   },
   {
     name: "append-commits-unseen",
-    room: "consensus",
-    what: "A follower takes the leader's commit index for all it holds, also behind what the message proved to match.",
+    module: "consensus",
+    description:
+      "A follower takes the leader's commit index for all it holds, also behind what the message proved to match.",
     source: "Raft paper, figure 2: min(leaderCommit, index of last *new* entry)",
     engine: "raft",
-    habitat: "tails of old leaders",
+    profile: "tails of old leaders",
     patches: [
       {
         file: replicationFile,
@@ -127,8 +135,9 @@ export const replication: readonly Defect[] = [
   },
   {
     name: "heartbeat-commits-unseen",
-    room: "consensus",
-    what: "A heartbeat's commit index is believed without a look at the entry there: a divergent tail is applied.",
+    module: "consensus",
+    description:
+      "A heartbeat's commit index is believed without a look at the entry there: a divergent tail is applied.",
     source: "etcd-io/raft bcastHeartbeat (min(match, committed)); etcd-io/etcd#10166",
     engine: "raft",
     patches: [
@@ -142,8 +151,9 @@ export const replication: readonly Defect[] = [
   },
   {
     name: "snapshot-goes-back",
-    room: "consensus",
-    what: "A snapshot that is older than what is committed here is installed all the same: the state goes back in time.",
+    module: "consensus",
+    description:
+      "A snapshot that is older than what is committed here is installed all the same: the state goes back in time.",
     source: "etcd-io/raft TestRestoreIgnoreSnapshot; databendlabs/openraft#1930",
     engine: "raft",
     patches: [
@@ -154,15 +164,16 @@ export const replication: readonly Defect[] = [
       },
       {
         file: snapshotFile,
-        text: "  if (s.log.holds(snapshot)) {\n    // All entries",
-        replacement: "  if (s.log.lastIndex === snapshot.index && s.log.holds(snapshot)) {\n    // All entries",
+        text: "  if (s.log.contains(snapshot)) {\n    // All entries",
+        replacement: "  if (s.log.lastIndex === snapshot.index && s.log.contains(snapshot)) {\n    // All entries",
       },
     ],
   },
   {
     name: "snapshot-without-configuration",
-    room: "consensus",
-    what: "An installed snapshot leaves the old configuration in force: the member votes and counts with the wrong peers.",
+    module: "consensus",
+    description:
+      "An installed snapshot leaves the old configuration in force: the member votes and counts with the wrong peers.",
     source: "etcd-io/raft TestRestore*; dqlite test_snapshot.c",
     engine: "raft",
     patches: [
@@ -175,8 +186,8 @@ export const replication: readonly Defect[] = [
   },
   {
     name: "failed-snapshot-never-repeated",
-    room: "consensus",
-    what: "A snapshot that did not arrive is taken for one still on its way: its follower never catches up.",
+    module: "consensus",
+    description: "A snapshot that did not arrive is taken for one still on its way: its follower never catches up.",
     source: "etcd-io/raft ReportSnapshot; databendlabs/openraft#1828",
     engine: "raft",
     patches: [
@@ -190,8 +201,9 @@ export const replication: readonly Defect[] = [
   },
   {
     name: "lost-probe-never-repeated",
-    room: "consensus",
-    what: "The answer to a heartbeat does not open a paused probe again: a lost message leaves the follower behind for ever.",
+    module: "consensus",
+    description:
+      "The answer to a heartbeat does not open a paused probe again: a lost message leaves the follower behind for ever.",
     source: "etcd-io/raft testdata/heartbeat_resp_recovers_from_probing.txt",
     engine: "raft",
     patches: [

@@ -1,56 +1,58 @@
 /** The gRPC services: what clients are told. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const watch = "src/server/member/services/watch.ts";
 
-export const server: readonly Defect[] = [
+export const server: readonly Mutant[] = [
   {
     name: "progress-before-events",
-    room: "server",
-    what: "Progress is told up to the newest revision while events before it still wait: caches miss them for good.",
+    module: "server",
+    description:
+      "Progress is told up to the newest revision while events before it still wait: caches miss them for good.",
     source: "etcd-io/etcd#15220",
     engine: "any",
-    habitat: "watches",
+    profile: "watches",
     patches: [
       {
         file: watch,
-        text: "    if (!this.#outbox.isEmpty || !this.#areToldUpTo(revision)) return;",
-        replacement: "    if (!this.#areToldUpTo(revision)) return;",
+        text: "    if (!this.#outbox.isEmpty || !this.#areAllSynced(revision)) return;",
+        replacement: "    if (!this.#areAllSynced(revision)) return;",
       },
       {
         file: watch,
-        text: "      isTrue = isToldUpTo(watcher, revision);",
-        replacement: "      isTrue = watcher.request.startRevision <= revision;",
+        text: "      allSynced = isSynced(watcher, revision);",
+        replacement: "      allSynced = watcher.request.startRevision <= revision;",
       },
       {
         file: watch,
-        text: "      if (!watching.heard && isToldUpTo(watching.watcher, revision) && this.#outbox.isEmpty) {",
-        replacement: "      if (!watching.heard) {",
+        text: "      if (!state.hasRecentEvents && isSynced(state.watcher, revision) && this.#outbox.isEmpty) {",
+        replacement: "      if (!state.hasRecentEvents) {",
       },
     ],
   },
   {
     name: "held-watcher-forgotten",
-    room: "server",
-    what: "A watcher that was held back for a slow client is not taken up again when it reads: it hears nothing any more.",
+    module: "server",
+    description:
+      "A watcher that was held back for a slow client is not taken up again when it reads: it hears nothing any more.",
     source: "etcd-io/etcd#15402, #16839 (unsynced watchers that never sync)",
     engine: "any",
-    habitat: "watches",
+    profile: "watches",
     patches: [
       {
         file: watch,
-        text: "    const held = [...this.#held];\n    this.#held.clear();\n",
-        replacement: "    this.#held.clear();\n    const held = [...this.#held];\n",
+        text: "    const paused = [...this.#paused];\n    this.#paused.clear();\n",
+        replacement: "    this.#paused.clear();\n    const paused = [...this.#paused];\n",
       },
     ],
   },
   {
     name: "events-lost-on-full-stream",
-    room: "server",
-    what: "Events for a stream that has no room are dropped instead of kept until it has.",
+    module: "server",
+    description: "Events for a stream that has no room are dropped instead of kept until it has.",
     source: "etcd-io/etcd#17529; etcd-io/etcd#18879",
     engine: "any",
-    habitat: "quiet watches",
+    profile: "quiet watches",
     patches: [
       {
         file: "src/server/member/services/watch-outbox.ts",
@@ -61,35 +63,35 @@ export const server: readonly Defect[] = [
   },
   {
     name: "cancelled-watcher-goes-on",
-    room: "server",
-    what: "A cancelled watcher is told further events after the word that it is cancelled.",
+    module: "server",
+    description: "A cancelled watcher is told further events after the word that it is cancelled.",
     source: "etcd-io/etcd watch.go (closing map of cancelled ids); etcd API: canceled is the last message",
     engine: "any",
-    habitat: "watches",
-    patches: [{ file: watch, text: "    watching.watcher.cancel();\n", replacement: "" }],
+    profile: "watches",
+    patches: [{ file: watch, text: "    state.watcher.cancel();\n", replacement: "" }],
   },
   {
     name: "read-only-txn-as-it-is",
-    room: "server",
-    what: "A transaction that only reads is answered from what this member has: it shows the past.",
+    module: "server",
+    description: "A transaction that only reads is answered from what this member has: it shows the past.",
     source: "Jepsen etcd 3.4.3; etcd-io/etcd isTxnSerializable",
     engine: "any",
-    habitat: "leaders that fall",
+    profile: "leaders that fall",
     patches: [
       {
         file: "src/server/member/services/kv.ts",
-        text: "          read(readsAsItIs(request), answer,",
-        replacement: "          read(true, answer,",
+        text: "          read(isSerializable(request), respond,",
+        replacement: "          read(true, respond,",
       },
     ],
   },
   {
     name: "follower-reads-as-it-is",
-    room: "server",
-    what: "A member that knows a leader answers reads at once, without asking it how far the others are.",
+    module: "server",
+    description: "A member that knows a leader answers reads at once, without asking it how far the others are.",
     source: "Consul default reads, hashicorp/consul#2644; Jepsen Consul (2014)",
     engine: "any",
-    habitat: "leaders that fall",
+    profile: "leaders that fall",
     patches: [
       {
         file: "src/server/member/services/kv.ts",
@@ -100,11 +102,12 @@ export const server: readonly Defect[] = [
   },
   {
     name: "second-member-waits-for-commit",
-    room: "server",
-    what: "Who wants to join is told of its addition only when that is committed, which may need its vote: of two, always.",
+    module: "server",
+    description:
+      "Who wants to join is told of its addition only when that is committed, which may need its vote: of two, always.",
     source: "Found here by the simulator, seed 102",
     engine: "any",
-    habitat: "changing members",
+    profile: "changing members",
     patches: [
       {
         file: "src/server/replica/expected-members.ts",

@@ -1,16 +1,16 @@
 /** What survives a crash: log segments, engine state, snapshots. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const chain = "src/server/persistence/segment-chain.ts";
 
-export const storage: readonly Defect[] = [
+export const storage: readonly Mutant[] = [
   {
     name: "append-not-synced",
-    room: "storage",
-    what: "A batch counts as durable when the system has it: a power failure of all takes acknowledged writes.",
+    module: "storage",
+    description: "A batch counts as durable when the system has it: a power failure of all takes acknowledged writes.",
     source: "etcd-io/etcd#14143 (lazyfs); Jepsen etcd 3.4.3",
     engine: "any",
-    habitat: "power failures",
+    profile: "power failures",
     patches: [
       {
         file: chain,
@@ -21,11 +21,12 @@ export const storage: readonly Defect[] = [
   },
   {
     name: "directory-not-synced",
-    room: "storage",
-    what: "A new segment's name is not made durable: a power failure takes the file and all that was synced into it.",
+    module: "storage",
+    description:
+      "A new segment's name is not made durable: a power failure takes the file and all that was synced into it.",
     source: "etcd-io/etcd#6368; Pillai et al., All file systems are not created equal (OSDI 2014)",
     engine: "any",
-    habitat: "power failures",
+    profile: "power failures",
     patches: [
       {
         file: chain,
@@ -36,11 +37,11 @@ export const storage: readonly Defect[] = [
   },
   {
     name: "snapshot-not-synced",
-    room: "storage",
-    what: "A snapshot is published, and the log behind it released, before its content is on the disk.",
+    module: "storage",
+    description: "A snapshot is published, and the log behind it released, before its content is on the disk.",
     source: "etcd-io/etcd#10219; Pillai et al. (OSDI 2014), rename without fsync",
     engine: "any",
-    habitat: "power failures",
+    profile: "power failures",
     patches: [
       {
         file: "src/server/persistence/snapshot-writer.ts",
@@ -51,31 +52,33 @@ export const storage: readonly Defect[] = [
   },
   {
     name: "snapshot-name-not-synced",
-    room: "storage",
-    what: "A snapshot's new name is not made durable before the log is released: a power failure leaves neither.",
+    module: "storage",
+    description:
+      "A snapshot's new name is not made durable before the log is released: a power failure leaves neither.",
     source: "etcd-io/etcd#6368; canonical/dqlite#309",
     engine: "any",
-    habitat: "power failures",
+    profile: "power failures",
     patches: [
       {
         file: "src/server/persistence/snapshots.ts",
-        text: "      await disk.syncDirectory(directory);\n      this.#others.delete(from);",
-        replacement: "      this.#others.delete(from);",
+        text: "      await disk.syncDirectory(directory);\n      this.#otherFiles.delete(from);",
+        replacement: "      this.#otherFiles.delete(from);",
       },
     ],
   },
   {
     name: "log-released-early",
-    room: "storage",
-    what: "The log is released when its snapshot is written, before it is published: a crash in between leaves a gap.",
+    module: "storage",
+    description:
+      "The log is released when its snapshot is written, before it is published: a crash in between leaves a gap.",
     source: "etcd-io/etcd#10219; canonical/dqlite#309",
     engine: "any",
-    habitat: "short logs",
+    profile: "short logs",
     patches: [
       {
         file: "src/server/replica/snapshot-taker.ts",
-        text: "    await writer.commit();\n    this.#lastBytes = bytes;",
-        replacement: "    this.#taken(meta, bytes);\n    await writer.commit();\n    this.#lastBytes = bytes;",
+        text: "    await writer.commit();\n    this.#lastSnapshotBytes = bytes;",
+        replacement: "    this.#taken(meta, bytes);\n    await writer.commit();\n    this.#lastSnapshotBytes = bytes;",
       },
       {
         file: "src/server/replica/snapshot-taker.ts",
@@ -91,11 +94,12 @@ export const storage: readonly Defect[] = [
   },
   {
     name: "released-one-too-many",
-    room: "storage",
-    what: "A segment goes although the first entry behind the snapshot is in it: at the next start the log has a gap.",
+    module: "storage",
+    description:
+      "A segment goes although the first entry behind the snapshot is in it: at the next start the log has a gap.",
     source: "canonical/dqlite#589; apache/zookeeper ZOOKEEPER-4882 (a hole after rejoining)",
     engine: "any",
-    habitat: "short logs",
+    profile: "short logs",
     patches: [
       {
         file: chain,
@@ -106,26 +110,28 @@ export const storage: readonly Defect[] = [
   },
   {
     name: "recovered-batch-not-reaffirmed",
-    room: "storage",
-    what: "What a killed process had written and not synced is read by the next start, said to be durable, and then lost.",
+    module: "storage",
+    description:
+      "What a killed process had written and not synced is read by the next start, said to be durable, and then lost.",
     source: "Found here by the simulator, seed 1043; Rebello et al. (ATC 2020)",
     engine: "any",
-    habitat: "power failures",
+    profile: "power failures",
     patches: [
       {
         file: "src/server/persistence/open-storage.ts",
-        text: "  await reaffirm(disk, [directory, `${directory}/${logName}`, `${directory}/${snapshotsName}`], log.segments.at(-1));\n",
+        text: "  await resyncTail(disk, [directory, `${directory}/${logName}`, `${directory}/${snapshotsName}`], log.segments.at(-1));\n",
         replacement: "",
       },
     ],
   },
   {
     name: "state-left-in-old-segment",
-    room: "storage",
-    what: "A new segment does not repeat the engine's state: when the old ones go, epoch and vote are forgotten.",
+    module: "storage",
+    description:
+      "A new segment does not repeat the engine's state: when the old ones go, epoch and vote are forgotten.",
     source: "etcd-io/etcd server/storage/wal `cut` (hard state in each segment); etcd-io/etcd#10219",
     engine: "any",
-    habitat: "power failures",
+    profile: "power failures",
     patches: [
       {
         file: chain,
@@ -136,11 +142,12 @@ export const storage: readonly Defect[] = [
   },
   {
     name: "torn-batch-taken",
-    room: "storage",
-    what: "The data of a record is not checked against its checksum: half of a torn or rotten batch is taken for good.",
+    module: "storage",
+    description:
+      "The data of a record is not checked against its checksum: half of a torn or rotten batch is taken for good.",
     source: "etcd-io/etcd#6515; Ganesan et al., Redundancy does not imply fault tolerance (FAST 2017)",
     engine: "any",
-    habitat: "rotten logs",
+    profile: "rotten logs",
     patches: [
       {
         file: "src/server/persistence/record.ts",
@@ -151,12 +158,13 @@ export const storage: readonly Defect[] = [
   },
   {
     name: "middle-damage-truncated",
-    room: "storage",
-    what: "Damage in front of later batches is cut off like a torn tail: acknowledged entries go, and nobody is told.",
+    module: "storage",
+    description:
+      "Damage in front of later batches is cut off like a torn tail: acknowledged entries go, and nobody is told.",
     source:
       "dqlite uv_segment.c uvSegmentLoadOpen; logcabin SegmentedLog loadOpenSegment; Alagappan et al. (FAST 2018)",
     engine: "any",
-    habitat: "rotten logs",
+    profile: "rotten logs",
     patches: [
       {
         file: "src/server/persistence/recovery-policy.ts",
@@ -167,26 +175,28 @@ export const storage: readonly Defect[] = [
   },
   {
     name: "tail-hint-ignored",
-    room: "storage",
-    what: "A log that ends before what was known to be durable is believed: a rotten last batch passes for a torn one.",
+    module: "storage",
+    description:
+      "A log that ends before what was known to be durable is believed: a rotten last batch passes for a torn one.",
     source: "Alagappan et al., Protocol-Aware Recovery (FAST 2018); tigerbeetle recovering_head",
     engine: "any",
-    habitat: "rotten logs",
+    profile: "rotten logs",
     patches: [
       {
         file: "src/server/persistence/recover.ts",
-        text: '  const hinted = hint === null ? "none" : hintBeyond(hint, result) ? "beyond" : "reached";',
-        replacement: '  const hinted = hint === null || hintBeyond(hint, result) ? "none" : "reached";',
+        text: '  const hinted = hint === null ? "none" : isHintBeyondLog(hint, result) ? "beyond" : "reached";',
+        replacement: '  const hinted = hint === null || isHintBeyondLog(hint, result) ? "none" : "reached";',
       },
     ],
   },
   {
     name: "snapshot-not-verified",
-    room: "storage",
-    what: "A snapshot's blocks are not checked against their checksums: flipped bits become the state, and are sent on.",
+    module: "storage",
+    description:
+      "A snapshot's blocks are not checked against their checksums: flipped bits become the state, and are sent on.",
     source: "Ganesan et al. (FAST 2017); etcd-io/etcd#13766 discussion of silent corruption",
     engine: "any",
-    habitat: "rotten disks",
+    profile: "rotten disks",
     patches: [
       {
         file: "src/server/persistence/snapshot-reader.ts",
@@ -202,26 +212,26 @@ export const storage: readonly Defect[] = [
   },
   {
     name: "write-lost-on-full-disk",
-    room: "storage",
-    what: "A batch that does not fit is given up instead of tried again, and those behind it count as the log.",
+    module: "storage",
+    description: "A batch that does not fit is given up instead of tried again, and those behind it count as the log.",
     source: "etcd-io/etcd#3068; canonical/dqlite#309",
     engine: "any",
-    habitat: "full disks",
+    profile: "full disks",
     patches: [
       {
         file: "src/server/persistence/wal.ts",
-        text: "      await this.#pause();\n      if (this.#hasFailed) return false;",
-        replacement: "      await this.#pause();\n      return !this.#hasFailed;",
+        text: "      await this.#waitForRetry();\n      if (this.#hasFailed) return false;",
+        replacement: "      await this.#waitForRetry();\n      return !this.#hasFailed;",
       },
     ],
   },
   {
     name: "sync-error-repeated",
-    room: "storage",
-    what: "A failed sync is asked for again, and succeeds, because the pages that it could not write are gone.",
+    module: "storage",
+    description: "A failed sync is asked for again, and succeeds, because the pages that it could not write are gone.",
     source: "Rebello et al., Can applications recover from fsync failures? (ATC 2020); cockroachdb/cockroach#37102",
     engine: "any",
-    habitat: "failing syncs",
+    profile: "failing syncs",
     patches: [
       {
         file: chain,

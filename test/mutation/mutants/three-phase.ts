@@ -1,58 +1,58 @@
 /** Defects in the state machines of three-phase commit. The exhaustive check detects them. */
-import type { Defect, Patch } from "../mutant.ts";
+import type { Mutant, Patch } from "../mutant.ts";
 
 const run = "src/client/transactions/protocol/three-phase/run.ts";
 const record = "src/client/transactions/protocol/three-phase/record.ts";
 const e3pc = "Keidar and Dolev, Increasing the Resilience of Atomic Commit, at No Additional Cost (1995)";
 const design = "docs/internals/three-phase-commit.md";
 
-function defect(name: string, what: string, source: string, ...patches: Patch[]): Defect {
-  return { name: `three-phase-${name}`, room: "transactions", what, source, engine: "any", patches };
+function mutant(name: string, description: string, source: string, ...patches: Patch[]): Mutant {
+  return { name: `three-phase-${name}`, module: "transactions", description, source, engine: "any", patches };
 }
 
-export const threePhase: readonly Defect[] = [
-  defect(
+export const threePhase: readonly Mutant[] = [
+  mutant(
     "classic-termination",
     "A process presumes that silent participants have crashed, so the two sides of a partition decide differently.",
     "Skeen, Nonblocking Commit Protocols (1981)",
     { file: run, text: "replies > participants.length / 2", replacement: "replies > 0" },
   ),
-  defect("half-is-a-quorum", "Half of the participants count as a majority, so both halves can decide.", e3pc, {
+  mutant("half-is-a-quorum", "Half of the participants count as a majority, so both halves can decide.", e3pc, {
     file: run,
     text: "replies > participants.length / 2",
     replacement: "replies >= participants.length / 2",
   }),
-  defect("needs-all", "Recovery waits for every participant, so a single failure blocks the others.", e3pc, {
+  mutant("needs-all", "Recovery waits for every participant, so a single failure blocks the others.", e3pc, {
     file: run,
     text: "replies > participants.length / 2",
     replacement: "replies === participants.length",
   }),
-  defect("stale-pre-commit-wins", "An old pre-commit overrides a later pre-abort that a majority accepted.", e3pc, {
+  mutant("stale-pre-commit-wins", "An old pre-commit overrides a later pre-abort that a majority accepted.", e3pc, {
     file: run,
     text: "if (lastAttempt <= run.latestAttempt) return run;",
     replacement: 'if (state !== "preCommitted") return run;',
   }),
-  defect("attempt-skipped", "Recovery decides right after its election, so the next one can decide otherwise.", e3pc, {
+  mutant("attempt-skipped", "Recovery decides right after its election, so the next one can decide otherwise.", e3pc, {
     file: run,
     text: "attempt(informed, informed.proposal)",
     replacement: "finish(informed, informed.proposal)",
   }),
-  defect("old-round-accepted", "A participant accepts a late pre-commit after it has elected a recovery.", e3pc, {
+  mutant("old-round-accepted", "A participant accepts a late pre-commit after it has elected a recovery.", e3pc, {
     file: record,
     text: "round < record.lastElected || round === record.lastAttempt",
     replacement: "round <= record.lastAttempt",
   }),
-  defect("shared-round", "Two recoveries win the same round and propose different outcomes.", e3pc, {
+  mutant("shared-round", "Two recoveries win the same round and propose different outcomes.", e3pc, {
     file: run,
     text: " && record.electedBy === run.id",
     replacement: "",
   }),
-  defect("abort-after-pre-commit", "The coordinator aborts on a timeout although a majority has pre-committed.", e3pc, {
+  mutant("abort-after-pre-commit", "The coordinator aborts on a timeout although a majority has pre-committed.", e3pc, {
     file: run,
     text: 'run.phase === "voting" ? finish',
     replacement: 'run.phase === "voting" || run.phase === "attempting" ? finish',
   }),
-  defect(
+  mutant(
     "recovery-deletes",
     "Recovery deletes records at once, so a slow coordinator commits after an abort.",
     design,
@@ -62,7 +62,7 @@ export const threePhase: readonly Defect[] = [
       replacement: "",
     },
   ),
-  defect("unconfirmed-outcome", "Recovery reports an abort for a commit whose records were deleted.", design, {
+  mutant("unconfirmed-outcome", "Recovery reports an abort for a commit whose records were deleted.", design, {
     file: run,
     text: "reply === true ? onPreparedBranch(run, request.to) : advance(run)",
     replacement: "onPreparedBranch(run, request.to)",

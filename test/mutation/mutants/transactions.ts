@@ -1,5 +1,5 @@
 /** Commit protocols: what is promised, decided, remembered, and in which epoch. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const coordinator2 = "src/client/transactions/protocol/two-phase/coordinator.ts";
 const participant2 = "src/client/transactions/protocol/testing/two-phase-participant.ts";
@@ -7,12 +7,19 @@ const rStar =
   "Mohan, Lindsay, Obermarck, Transaction Management in the R* Distributed Database Management System (1986)";
 const textbook = "Bernstein, Hadzilacos, Goodman, Concurrency Control and Recovery in Database Systems, chapter 7";
 
-function defect(name: string, what: string, source: string, file: string, text: string, replacement: string): Defect {
-  return { name, room: "transactions", what, source, engine: "any", patches: [{ file, text, replacement }] };
+function mutant(
+  name: string,
+  description: string,
+  source: string,
+  file: string,
+  text: string,
+  replacement: string,
+): Mutant {
+  return { name, module: "transactions", description, source, engine: "any", patches: [{ file, text, replacement }] };
 }
 
-export const transactions: readonly Defect[] = [
-  defect(
+export const transactions: readonly Mutant[] = [
+  mutant(
     "commit-said-before-durable",
     "The coordinator tells that it is committed before its record is on disk: a crash forgets it, and others are told to abort.",
     rStar,
@@ -20,7 +27,7 @@ export const transactions: readonly Defect[] = [
     'force({ type: "committed", epoch, participants: yes })',
     'note({ type: "committed", epoch, participants: yes })',
   ),
-  defect(
+  mutant(
     "promise-not-durable",
     "A participant says yes while its promise is still on its way to the disk: a crash takes it back after all was committed.",
     rStar,
@@ -28,7 +35,7 @@ export const transactions: readonly Defect[] = [
     'force({ type: "prepared", epoch })',
     'note({ type: "prepared", epoch })',
   ),
-  defect(
+  mutant(
     "forgotten-vote",
     "The coordinator does not wait for the last vote: it commits what one participant never promised.",
     textbook,
@@ -36,7 +43,7 @@ export const transactions: readonly Defect[] = [
     "voted.yes.length + voted.readOnly.length < voted.participants.length",
     "voted.yes.length + voted.readOnly.length < voted.participants.length - 1",
   ),
-  defect(
+  mutant(
     "duplicate-promise-counted",
     "Votes are counted, not collected: a yes that arrives twice stands for a participant that has not voted.",
     textbook,
@@ -44,7 +51,7 @@ export const transactions: readonly Defect[] = [
     "  if (phase.yes.includes(from) || phase.readOnly.includes(from)) return stay(state);\n",
     "  if (phase.yes.includes(from)) return decide(options, state, phase, now);\n",
   ),
-  defect(
+  mutant(
     "refusal-counted-as-vote",
     "A no is counted with those that change nothing: what a participant has refused is committed by the others.",
     textbook,
@@ -52,7 +59,7 @@ export const transactions: readonly Defect[] = [
     'if (vote === "no") return abort(state, { ...phase, participants: without(phase.participants, [from]) });\n  const voted: Preparing = { ...phase, [vote]: withProcess(phase[vote], from) };',
     'const kind = vote === "no" ? "readOnly" : vote;\n  const voted: Preparing = { ...phase, [kind]: withProcess(phase[kind], from) };',
   ),
-  defect(
+  mutant(
     "reused-transaction-epoch",
     "After a crash the coordinator uses an epoch again: late votes about the former transaction count for the next one.",
     "Kafka KIP-890; https://jepsen.io/analyses/bufstream-0.1.0",
@@ -60,7 +67,7 @@ export const transactions: readonly Defect[] = [
     "used: reserved, reserved, resendAt",
     "used: 0, reserved, resendAt",
   ),
-  defect(
+  mutant(
     "epoch-not-durable",
     "An epoch is used while its reservation is on its way to the disk: a crash makes the coordinator use it again.",
     "Kafka KIP-890",
@@ -68,7 +75,7 @@ export const transactions: readonly Defect[] = [
     'force<Record>({ type: "reserved", epoch: reserved })',
     'note<Record>({ type: "reserved", epoch: reserved })',
   ),
-  defect(
+  mutant(
     "late-vote-of-older-epoch",
     "A vote counts for whatever transaction is under way: a late yes about the former one commits what was not promised.",
     "Kafka KIP-890; https://jepsen.io/analyses/bufstream-0.1.0",
@@ -76,7 +83,7 @@ export const transactions: readonly Defect[] = [
     'phase.name === "preparing" && phase.epoch === epoch && phase.participants',
     'phase.name === "preparing" && phase.participants',
   ),
-  defect(
+  mutant(
     "late-commit-of-older-epoch",
     "A commit is carried out whatever epoch it is about: a delayed one commits a later transaction that is then aborted.",
     "https://jepsen.io/analyses/bufstream-0.1.0",
@@ -84,7 +91,7 @@ export const transactions: readonly Defect[] = [
     'if (phase.name === "prepared" && phase.epoch === epoch) return commit(options, epoch);',
     'if (phase.name === "prepared") return commit(options, phase.epoch);',
   ),
-  defect(
+  mutant(
     "abort-after-commit-record",
     "A coordinator whose patience ends aborts although it has decided: some have committed already.",
     textbook,
@@ -92,7 +99,7 @@ export const transactions: readonly Defect[] = [
     '  if (due === "limit" && phase.name === "preparing") return abort(state, phase);',
     '  if (due === "limit" && phase.name === "preparing") return abort(state, phase);\n  if (phase.name === "committing") return abort(state, { name: "preparing", epoch: phase.epoch, participants: phase.waiting, yes: [], readOnly: [] });',
   ),
-  defect(
+  mutant(
     "commit-forgotten-too-early",
     "The coordinator forgets a commit with the first acknowledgement: who asks later is told to abort.",
     rStar,
@@ -100,7 +107,7 @@ export const transactions: readonly Defect[] = [
     '  if (waiting.length > 0) return stay({ ...state, phase: { ...phase, waiting } });\n  return toIdle(state, [note({ type: "ended", epoch })]);',
     '  return toIdle(state, [note({ type: "ended", epoch })]);',
   ),
-  defect(
+  mutant(
     "undecided-presumed-aborted",
     "Who asks while the votes are still counted is told to abort: the others may yet commit.",
     rStar,
@@ -108,7 +115,7 @@ export const transactions: readonly Defect[] = [
     'if (phase.name === "idle" || phase.epoch !== epoch) return answer(state, from, epoch, "aborted");\n  return phase.name === "committing" ? answer(state, from, epoch, "committed") : stay(state);',
     'return phase.name === "committing" && phase.epoch === epoch ? answer(state, from, epoch, "committed") : answer(state, from, epoch, "aborted");',
   ),
-  defect(
+  mutant(
     "lone-aborter",
     "A participant in doubt runs out of patience and aborts on its own, after it has promised not to.",
     "heuristic decisions, X/Open XA specification §2.3.3",
@@ -116,7 +123,7 @@ export const transactions: readonly Defect[] = [
     '  if (phase.name !== "prepared") return stay(state);\n  return {\n    state: { ...state, resendAt',
     '  if (phase.name !== "prepared") return stay(state);\n  if (phase.epoch > 0) return onAbort(state, phase.epoch);\n  return {\n    state: { ...state, resendAt',
   ),
-  defect(
+  mutant(
     "recovery-forgets-promise",
     "A participant that comes back does not remember what it has promised, and never commits what the others have.",
     rStar,
@@ -124,7 +131,7 @@ export const transactions: readonly Defect[] = [
     "  if (prepared === 0) return { state, effects: redo };",
     "  if (prepared >= 0) return { state, effects: redo };",
   ),
-  defect(
+  mutant(
     "reader-is-part-of-the-decision",
     "The votes of those that change nothing are taken for promises: all readers, and one that has not voted is left out.",
     rStar,
@@ -132,7 +139,7 @@ export const transactions: readonly Defect[] = [
     "  if (yes.length === 0) return toIdle(state, [committed]);",
     "  if (yes.length <= 1) return toIdle(state, [committed]);",
   ),
-  defect(
+  mutant(
     "delegated-is-aborted",
     "The coordinator gives up the only participant after a while and says that it is aborted, while that one commits.",
     rStar,

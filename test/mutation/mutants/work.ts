@@ -1,8 +1,8 @@
 /** Queues, tasks and schedules: who may say what of a message, what is written together, in which order. */
-import type { Defect } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const claim = "src/client/work/queue/claim.ts";
-const lineRun = "src/client/work/queue/message-group.ts";
+const messageGroup = "src/client/work/queue/message-group.ts";
 const claimer = "src/client/work/queue/claimer.ts";
 const sender = "src/client/work/queue/sender.ts";
 const delivery = "src/client/work/queue/delivery.ts";
@@ -10,14 +10,15 @@ const dispatcher = "src/client/work/queue/dispatcher.ts";
 const schedules = "src/client/work/schedules/schedules.ts";
 const worker = "src/client/work/tasks/task-worker.ts";
 
-export const work: readonly Defect[] = [
+export const work: readonly Mutant[] = [
   {
     name: "ack-without-fence",
-    room: "work",
-    what: "A consumer says what becomes of a message without a look whether it has it still: one whose time is over acknowledges what another works on.",
+    module: "work",
+    description:
+      "A consumer says what becomes of a message without a look whether it has it still: one whose time is over acknowledges what another works on.",
     source: "Amazon SQS, receipt handles; Kleppmann 2016, how to do distributed locking",
     engine: "any",
-    habitat: "queues",
+    profile: "queues",
     patches: [
       {
         file: claim,
@@ -38,11 +39,12 @@ export const work: readonly Defect[] = [
   },
   {
     name: "claim-without-compare",
-    room: "work",
-    what: "A message is claimed by whoever saw it free, without a look whether another was quicker: two have it.",
+    module: "work",
+    description:
+      "A message is claimed by whoever saw it free, without a look whether another was quicker: two have it.",
     source: "docs/internals/work.md; Redis lists with a separate mark of who works",
     engine: "any",
-    habitat: "queues",
+    profile: "queues",
     patches: [
       {
         file: claimer,
@@ -53,14 +55,14 @@ export const work: readonly Defect[] = [
   },
   {
     name: "retried-goes-behind",
-    room: "work",
-    what: "A message of a key that is to be tried again is left for later, and those behind it come first.",
+    module: "work",
+    description: "A message of a key that is to be tried again is left for later, and those behind it come first.",
     source: "Amazon SQS, FIFO queues: a message group stands still until its first message is gone",
     engine: "any",
-    habitat: "lines",
+    profile: "lines",
     patches: [
       {
-        file: lineRun,
+        file: messageGroup,
         text: '      if (ended === "gone") return true;',
         replacement: "      if (ended !== null) return true;",
       },
@@ -68,11 +70,12 @@ export const work: readonly Defect[] = [
   },
   {
     name: "order-by-clocks",
-    room: "work",
-    what: "The place of a message in its line is by its sender's clock alone: one that was sent later comes first when clocks differ.",
+    module: "work",
+    description:
+      "The place of a message in its line is by its sender's clock alone: one that was sent later comes first when clocks differ.",
     source: "Lamport 1978, time, clocks, and the ordering of events",
     engine: "any",
-    habitat: "lines",
+    profile: "lines",
     patches: [
       {
         file: sender,
@@ -84,29 +87,33 @@ export const work: readonly Defect[] = [
   },
   {
     name: "line-left-with-messages",
-    room: "work",
-    what: "Who is done with a line takes its mark away without a look whether something came meanwhile: nobody looks there again.",
+    module: "work",
+    description:
+      "Who is done with a line takes its mark away without a look whether something came meanwhile: nobody looks there again.",
     source: "docs/internals/work.md; lost wake-ups",
     engine: "any",
-    habitat: "lines",
-    patches: [{ file: lineRun, text: "      compare: [isAbsent(key, rangeEnd)],", replacement: "      compare: []," }],
+    profile: "lines",
+    patches: [
+      { file: messageGroup, text: "      compare: [isAbsent(key, rangeEnd)],", replacement: "      compare: []," },
+    ],
   },
   {
     name: "id-not-compared",
-    room: "work",
-    what: "Whether an id was used is not looked at in the transaction that sends: what is sent twice is there twice.",
+    module: "work",
+    description:
+      "Whether an id was used is not looked at in the transaction that sends: what is sent twice is there twice.",
     source: "Amazon SQS, deduplication ids",
     engine: "any",
-    habitat: "queues",
+    profile: "queues",
     patches: [{ file: sender, text: "        ...(idKey === null ? [] : [isAbsent(idKey)]),\n", replacement: "" }],
   },
   {
     name: "attempts-not-counted",
-    room: "work",
-    what: "That a message was begun again is not counted: one that kills its consumers comes for ever.",
+    module: "work",
+    description: "That a message was begun again is not counted: one that kills its consumers comes for ever.",
     source: "Amazon SQS, maxReceiveCount; poison messages",
     engine: "any",
-    habitat: "queues",
+    profile: "queues",
     patches: [
       {
         file: dispatcher,
@@ -117,11 +124,11 @@ export const work: readonly Defect[] = [
   },
   {
     name: "claim-outlives-its-session",
-    room: "work",
-    what: "A consumer is not told that its session has ended: it works on while others have its messages.",
+    module: "work",
+    description: "A consumer is not told that its session has ended: it works on while others have its messages.",
     source: "client/work/queue/claim.ts; Kleppmann 2016",
     engine: "any",
-    habitat: "queues",
+    profile: "queues",
     patches: [
       {
         file: claim,
@@ -132,11 +139,12 @@ export const work: readonly Defect[] = [
   },
   {
     name: "retried-in-two-steps",
-    room: "work",
-    what: "A message that is tried again later is taken away, and put among the delayed ones in a second transaction: who dies in between loses it.",
+    module: "work",
+    description:
+      "A message that is tried again later is taken away, and put among the delayed ones in a second transaction: who dies in between loses it.",
     source: "docs/internals/work.md; RPOPLPUSH against RPOP and LPUSH",
     engine: "any",
-    habitat: "queues",
+    profile: "queues",
     patches: [
       {
         file: delivery,
@@ -148,11 +156,12 @@ export const work: readonly Defect[] = [
   },
   {
     name: "effect-before-result",
-    room: "work",
-    what: "Effects are written before the result, in a transaction of their own: an attempt that dies in between leaves them to be made again.",
+    module: "work",
+    description:
+      "Effects are written before the result, in a transaction of their own: an attempt that dies in between leaves them to be made again.",
     source: "client/work/tasks/attempt.ts; exactly-once effects",
     engine: "any",
-    habitat: "tasks",
+    profile: "tasks",
     patches: [
       {
         file: worker,
@@ -163,11 +172,12 @@ export const work: readonly Defect[] = [
   },
   {
     name: "drained-begins-anew",
-    room: "work",
-    what: "A task whose worker gave up draining is taken for one that nobody has begun: its checkpoint is not looked at.",
+    module: "work",
+    description:
+      "A task whose worker gave up draining is taken for one that nobody has begun: its checkpoint is not looked at.",
     source: "simulator, seeds 1 and 29 of --work",
     engine: "any",
-    habitat: "tasks",
+    profile: "tasks",
     patches: [
       {
         file: worker,
@@ -178,11 +188,11 @@ export const work: readonly Defect[] = [
   },
   {
     name: "task-without-compare",
-    room: "work",
-    what: "A task is submitted without a look whether there is one with its id: it is done twice.",
+    module: "work",
+    description: "A task is submitted without a look whether there is one with its id: it is done twice.",
     source: "client/work/tasks/tasks.ts; idempotency keys",
     engine: "any",
-    habitat: "tasks",
+    profile: "tasks",
     patches: [
       {
         file: "src/client/work/tasks/tasks.ts",
@@ -193,11 +203,12 @@ export const work: readonly Defect[] = [
   },
   {
     name: "schedule-moved-before-it-fires",
-    room: "work",
-    what: "A schedule is moved on before its task is submitted, in a transaction of its own: who dies in between has fired nothing.",
+    module: "work",
+    description:
+      "A schedule is moved on before its task is submitted, in a transaction of its own: who dies in between has fired nothing.",
     source: "client/work/schedules/schedules.ts; Kubernetes CronJob limitations",
     engine: "any",
-    habitat: "schedules",
+    profile: "schedules",
     patches: [
       {
         file: schedules,

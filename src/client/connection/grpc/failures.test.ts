@@ -24,12 +24,17 @@ test("all else of an unknown status is handed on as it is", () => {
 
 test("what no member said leaves a write open, unless it certainly has not arrived", () => {
   const whys = ["lost", "overdue", "broken"] as const;
-  for (const why of whys) {
-    const fault = { why, status: GrpcStatus.internal, text: "so", mayHaveArrived: true };
-    assert.equal(verdictOf(failureOfFault(fault, HERE)).effectOpen, true, why);
+  for (const reason of whys) {
+    const fault = { reason, status: GrpcStatus.internal, text: "so", mayHaveArrived: true };
+    assert.equal(verdictOf(failureOfFault(fault, HERE)).effectOpen, true, reason);
     const failure = failureOfFault({ ...fault, mayHaveArrived: false }, HERE);
-    assert.deepEqual(verdictOf(failure), { effectOpen: false, remedy: "elsewhere", doubt: null }, why);
+    assert.deepEqual(verdictOf(failure), { effectOpen: false, remedy: "elsewhere", doubt: null }, reason);
   }
-  const tooLarge = { why: "tooLarge", status: GrpcStatus.resourceExhausted, text: "", mayHaveArrived: true } as const;
+  const tooLarge = {
+    reason: "tooLarge",
+    status: GrpcStatus.resourceExhausted,
+    text: "",
+    mayHaveArrived: true,
+  } as const;
   assert.equal(verdictOf(failureOfFault(tooLarge, HERE)).effectOpen, true);
 });

@@ -26,8 +26,8 @@ export function failureOf(status: number, text: string, endpoint: string): CallF
 }
 
 /** What became of a call of which no member said how it ended. @param endpoint for people */
-export function failureOfFault({ why, status, text, mayHaveArrived }: CallFault, endpoint: string): CallFailure {
-  switch (why) {
+export function failureOfFault({ reason, status, text, mayHaveArrived }: CallFault, endpoint: string): CallFailure {
+  switch (reason) {
     case "lost":
       return unavailable(endpoint, text, mayHaveArrived);
     case "overdue":

@@ -39,7 +39,7 @@ function channel(): { t: TestClient; channel: GrpcChannel; lost: Error[] } {
   const lost: Error[] = [];
   const t = new TestClient();
   const made = new GrpcChannel({ endpoint: "here:1", client: t.client, maxRequestBytes: 100, clock: t.clock });
-  t.onOver = () => made.lose(t.over[0] ?? new Error("it was not told why"));
+  t.onShutdown = () => made.lose(t.shutdownReasons[0] ?? new Error("it was not told why"));
   made.onLost((reason) => lost.push(reason));
   return { t, channel: made, lost };
 }
@@ -58,7 +58,7 @@ test("a member that asks to go is left at once, but calls that it took are answe
   const [taken, late] = [one.call(method, "a", LIMIT), one.call(method, "b", LIMIT)];
   const watch = new Opened(one);
   watch.stream.send("w");
-  t.clock.turn();
+  t.clock.runImmediates();
   // As a store does.
   one.onLost((reason) => {
     lost.push(reason);
@@ -68,7 +68,7 @@ test("a member that asks to go is left at once, but calls that it took are answe
   assert.equal(lost.length, 1);
   await assert.rejects(late, failed(false, /here:1: the server is closing the connection/));
   await assert.rejects(one.call(method, "c", LIMIT), failed(false, /the server is closing the connection/));
-  t.server.answer(1, "done");
+  t.server.respond(1, "done");
   assert.equal(await taken, "done");
   assert.deepEqual(
     watch.ends.map((end) => end?.mayHaveArrived),
@@ -81,21 +81,21 @@ test("a stream that the member took does not hold a connection that is to end", 
   const { t, channel: one } = channel();
   const watch = new Opened(one);
   watch.stream.send("w");
-  t.clock.turn();
+  t.clock.runImmediates();
   one.onLost(() => one.close());
   t.server.goAway(1);
   assert.deepEqual(
     watch.ends.map((end) => [end?.code, end?.mayHaveArrived]),
     [["UNAVAILABLE", true]],
   );
-  t.clock.turn();
+  t.clock.runImmediates();
   assert.ok(t.server.wire.isClosed);
 });
 
 test("closed, it fails all, and is not lost", async () => {
   const { t, channel: one, lost } = channel();
   const sent = one.call(method, "a", LIMIT);
-  t.clock.turn();
+  t.clock.runImmediates();
   const unsent = one.call(method, "b", LIMIT);
   const watch = new Opened(one);
   one.close();
@@ -103,7 +103,7 @@ test("closed, it fails all, and is not lost", async () => {
   await assert.rejects(unsent, failed(false, /closed/));
   assert.deepEqual([watch.ends.length, lost.length], [1, 0]);
   const late = new Opened(one);
-  t.clock.turn();
+  t.clock.runImmediates();
   assert.deepEqual(
     late.ends.map((end) => end?.mayHaveArrived),
     [false],
@@ -115,14 +115,14 @@ test("that it was lost is told also to who asks later", () => {
   t.server.wire.destroy();
   assert.equal(lost.length, 1);
   one.onLost((reason) => lost.push(reason));
-  t.clock.turn();
+  t.clock.runImmediates();
   assert.equal(lost.length, 2);
 });
 
 test("replies wait while a stream is paused, and its end behind them", () => {
   const { t, channel: one } = channel();
   const { stream, replies, ends } = new Opened(one);
-  t.clock.turn();
+  t.clock.runImmediates();
   t.server.head(1);
   t.server.message(1, "a");
   stream.pause();
@@ -137,7 +137,7 @@ test("replies wait while a stream is paused, and its end behind them", () => {
 test("a stream may be paused and given up by who takes its replies", () => {
   const { t, channel: one } = channel();
   const opened = new Opened(one);
-  t.clock.turn();
+  t.clock.runImmediates();
   t.server.head(1);
   opened.stream.pause();
   for (const text of ["a", "b", "c"]) t.server.message(1, text);
@@ -146,7 +146,7 @@ test("a stream may be paused and given up by who takes its replies", () => {
   assert.deepEqual(opened.replies, ["a"]);
   opened.onReply = () => opened.stream.cancel();
   opened.stream.resume();
-  t.clock.turn();
+  t.clock.runImmediates();
   assert.deepEqual([opened.replies, opened.ends], [["a", "b"], []]);
   assert.equal(t.server.request(1).reset, ErrorCode.cancel);
 });
@@ -154,10 +154,10 @@ test("a stream may be paused and given up by who takes its replies", () => {
 test("a reply that cannot be read ends its stream", () => {
   const { t, channel: one } = channel();
   const { ends } = new Opened(one, () => assert.fail("garbage"));
-  t.clock.turn();
+  t.clock.runImmediates();
   t.server.head(1);
   t.server.message(1, "a");
-  t.clock.turn();
+  t.clock.runImmediates();
   assert.deepEqual(
     ends.map((end) => end?.code),
     ["MALFORMED_RESPONSE"],
@@ -173,26 +173,26 @@ test("what cannot be sent is refused, and certainly has not arrived", async () =
   const ends: (CallFailure | null)[] = [];
   one.open(method, { reply: () => undefined, ended: (error) => ends.push(error) }, metadata);
   assert.equal(ends.length, 0);
-  t.clock.turn();
+  t.clock.runImmediates();
   assert.deepEqual(
     ends.map((end) => [end?.code, end?.mayHaveArrived]),
     [["INVALID_ARGUMENT", false]],
   );
-  assert.deepEqual(t.server.begun, []);
+  assert.deepEqual(t.server.streamIds, []);
 });
 
 test("a signal gives a call up, and is let go of when the call is over", async () => {
   const { t, channel: one } = channel();
   const control = new AbortController();
   const call = one.call(method, "a", { ...LIMIT, signal: control.signal });
-  t.clock.turn();
+  t.clock.runImmediates();
   const other = one.call(method, "b", { ...LIMIT, signal: control.signal });
-  t.clock.turn();
-  t.server.answer(3, "b!");
+  t.clock.runImmediates();
+  t.server.respond(3, "b!");
   assert.equal(await other, "b!");
   control.abort();
   await assert.rejects(call, { code: "CANCELLED", mayHaveArrived: true });
-  t.clock.turn();
+  t.clock.runImmediates();
   assert.equal(t.server.request(1).reset, ErrorCode.cancel);
   assert.equal(t.server.request(3).reset, null);
 });

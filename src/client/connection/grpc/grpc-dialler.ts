@@ -7,7 +7,7 @@
  */
 import { connect, isIP, type Socket } from "node:net";
 import { GrpcClient } from "../../../shared/grpc/client/grpc-client.ts";
-import { Turn } from "../../../shared/grpc/http2/flush-scheduler.ts";
+import { FlushScheduler } from "../../../shared/grpc/http2/flush-scheduler.ts";
 import { Slab } from "../../../shared/grpc/http2/slab.ts";
 import { checkedSocketPath } from "../../../shared/node/bind.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
@@ -166,24 +166,24 @@ function greet(
     maxMessageBytes: maxResponseBytes,
     keepaliveTimeMs,
     keepaliveTimeoutMs,
-    greeted: () => {
+    onReady: () => {
       socket.unref();
       greeted(channel);
     },
-    over: (reason) => {
+    onShutdown: (reason) => {
       // Says nothing new to who has the channel already.
       fail(`${reason.message}${hint}`, reason);
       channel.lose(reason);
     },
-    busy: (isBusy) => void (isBusy && holdsProcess ? socket.ref() : socket.unref()),
+    onBusyChange: (isBusy) => void (isBusy && holdsProcess ? socket.ref() : socket.unref()),
   });
   const channel = new GrpcChannel({ endpoint: authority, client, maxRequestBytes, clock: nodeClock });
 }
 
-let context: { readonly slab: Slab; readonly turn: Turn } | null = null;
+let context: { readonly slab: Slab; readonly flushScheduler: FlushScheduler } | null = null;
 
 /** What all connections of the program share; made with the first. */
-function shared(): { readonly slab: Slab; readonly turn: Turn } {
-  context ??= { slab: new Slab(), turn: new Turn(nodeClock) };
+function shared(): { readonly slab: Slab; readonly flushScheduler: FlushScheduler } {
+  context ??= { slab: new Slab(), flushScheduler: new FlushScheduler(nodeClock) };
   return context;
 }

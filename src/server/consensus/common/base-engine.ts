@@ -17,8 +17,8 @@ import {
 } from "../engine.ts";
 import type { MembershipChange } from "../membership.ts";
 import { entryOverheadBytes } from "./entry-log.ts";
-import { name } from "./format-id.ts";
-import type { BaseBefore } from "./invariants.ts";
+import { formatId } from "./format-id.ts";
+import type { BasePreviousState } from "./invariants.ts";
 import { onCompact, onTrim } from "./log-updates.ts";
 import { onAwaited, onWatchers } from "./pacing.ts";
 import { expireForwardedReads, forwardReads, onRead } from "./reads.ts";
@@ -47,15 +47,15 @@ export interface Protocol<S, L, B> {
   tickElection(s: S): void;
   tickLeader(s: S, lead: L): void;
   /** Replaces the first tick after the process was paused. */
-  afterGap(s: S): void;
-  resign(s: S, lead: L, why: string): void;
+  afterPause(s: S): void;
+  resign(s: S, lead: L, reason: string): void;
 
   /** Assigns the next index to an entry of the leader's epoch. */
   propose(s: S, lead: L, kind: EntryKind, data: Uint8Array): Entry;
   proposeMembership(s: S, lead: L, change: ValidChange, context: Uint8Array): Entry;
 
   /** Runs after every input, followed by the two invariant checks. */
-  drawConsequences(s: S, commitBefore: number): void;
+  afterStep(s: S, commitBefore: number): void;
   checkBasic(s: S): void;
   checkChange(before: B, s: S): void;
 
@@ -79,11 +79,13 @@ export function restoreState<S>(create: () => S): S {
   }
 }
 
-export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B extends BaseBefore> implements Engine {
+export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B extends BasePreviousState>
+  implements Engine
+{
   readonly #protocol: Protocol<S, L, B>;
   readonly #state: S;
   readonly #before: B;
-  readonly #watch = new StatusWatch();
+  readonly #statusTracker = new StatusWatch();
   #status: EngineStatus | null = null;
 
   constructor(protocol: Protocol<S, L, B>, state: S, before: B) {
@@ -91,7 +93,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     this.#state = state;
     this.#before = before;
     protocol.checkBasic(state);
-    this.#watch.changed(state);
+    this.#statusTracker.changed(state);
   }
 
   step(input: Input, now: number): void {
@@ -99,9 +101,9 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     if (now < s.now) throw new InvariantViolation(`time went from ${s.now} back to ${now}`);
     s.now = now;
     this.#status = null;
-    this.#before.remember(s);
+    this.#before.capture(s);
     this.#dispatch(input);
-    this.#protocol.drawConsequences(s, this.#before.commit);
+    this.#protocol.afterStep(s, this.#before.commit);
     this.#protocol.checkBasic(s);
     this.#protocol.checkChange(this.#before, s);
   }
@@ -117,7 +119,12 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     const write = s.writes.issue(s.log, () => s.encodeState(), s.now);
     const committed = s.commit > s.emitted ? emitCommitted(s) : none;
     this.#status = null;
-    return s.out.take({ write, committed, statusChanged: this.#watch.changed(s), wakeAt: this.#protocol.wakeTime(s) });
+    return s.out.take({
+      write,
+      committed,
+      statusChanged: this.#statusTracker.changed(s),
+      wakeAt: this.#protocol.wakeTime(s),
+    });
   }
 
   /** A view: read it before the next step. */
@@ -184,7 +191,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     // After a pause, messages may be waiting to be delivered, so skip the timeout checks. Never skip them twice in a
     // row: on a machine where every tick is late, they would never run.
     s.paused = gap > s.options.electionTimeoutMs / 2 && !s.paused;
-    if (s.paused) return this.#protocol.afterGap(s);
+    if (s.paused) return this.#protocol.afterPause(s);
     this.#checkDisk();
     expireForwardedReads(s);
     if (s.lead === null) this.#protocol.tickElection(s);
@@ -208,7 +215,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
   }
 
   /** Returns the leadership if this member can append an entry in `epoch`. Otherwise refuses request `id`. */
-  #admit(id: number, epoch: number): L | null {
+  #leadershipOrRefuse(id: number, epoch: number): L | null {
     const s = this.#state;
     const { leading: lead, out } = s;
     if (lead === null) {
@@ -216,7 +223,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     } else if (epoch !== s.epoch) {
       out.refuse(id, "stale epoch", `proposed for epoch ${epoch}, but this member leads epoch ${s.epoch}`);
     } else if (lead.transfer !== null) {
-      out.refuse(id, "transferring leadership", `leadership is being transferred to ${name(lead.transfer.to)}`);
+      out.refuse(id, "transferring leadership", `leadership is being transferred to ${formatId(lead.transfer.to)}`);
     } else if (s.diskStalled) {
       out.refuse(id, "disk stalled", "this member's disk is not responding");
     } else {
@@ -227,7 +234,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
 
   #onPropose(id: number, epoch: number, data: Uint8Array): void {
     const s = this.#state;
-    const lead = this.#admit(id, epoch);
+    const lead = this.#leadershipOrRefuse(id, epoch);
     if (lead === null) return;
     const { maxUncommittedBytes } = s.options;
     if (lead.uncommittedBytes > 0 && lead.uncommittedBytes + data.length + entryOverheadBytes > maxUncommittedBytes) {
@@ -240,7 +247,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
 
   #onReconfigure(id: number, change: MembershipChange, context: Uint8Array): void {
     const s = this.#state;
-    const lead = this.#admit(id, s.epoch);
+    const lead = this.#leadershipOrRefuse(id, s.epoch);
     if (lead === null) return;
     const valid = validateChange(s, lead, id, change);
     if (valid === null) return;

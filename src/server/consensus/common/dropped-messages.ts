@@ -1,12 +1,12 @@
 /** Accounting for invalid peer messages. */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "./format-id.ts";
+import { formatId } from "./format-id.ts";
 import type { EngineState } from "./state.ts";
 
 /** Counts a dropped message. Only the 1st, 2nd, 4th, 8th, ... is logged, so that a faulty peer cannot flood the log. */
-export function dropMessage(s: EngineState, from: MemberId, why: string): void {
+export function dropMessage(s: EngineState, from: MemberId, reason: string): void {
   s.dropped++;
   if ((s.dropped & (s.dropped - 1)) !== 0) return;
-  s.notice("warn", `dropped a message from ${name(from)}: ${why}`, { from: name(from) });
+  s.notice("warn", `dropped a message from ${formatId(from)}: ${reason}`, { from: formatId(from) });
 }

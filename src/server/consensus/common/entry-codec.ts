@@ -30,7 +30,7 @@ export function finishWithEntries(writer: ByteWriter, entries: readonly Entry[])
  */
 export function readEntries(reader: ByteReader, prevIndex: number, prevEpoch: number, epoch: number): Entry[] {
   const count = reader.u32();
-  if (count * entryHeaderSize > reader.left) throw new DecodeError(`${count} entries do not fit`);
+  if (count * entryHeaderSize > reader.remaining) throw new DecodeError(`${count} entries do not fit`);
   if (prevEpoch > epoch) throw new DecodeError(`previous entry of epoch ${prevEpoch} in a message of epoch ${epoch}`);
   if (prevIndex + count > Number.MAX_SAFE_INTEGER) throw new DecodeError(`index ${prevIndex} is too large`);
   const headers: { kind: EntryKind; epoch: number; size: number }[] = [];

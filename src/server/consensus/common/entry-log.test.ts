@@ -19,8 +19,8 @@ describe("EntryLog", () => {
       [0, 1, 2, null],
     );
     assert.equal(log.at(4), null);
-    assert.equal(log.holds({ epoch: 1, index: 2 }), true);
-    assert.equal(log.holds({ epoch: 2, index: 2 }), false);
+    assert.equal(log.contains({ epoch: 1, index: 2 }), true);
+    assert.equal(log.contains({ epoch: 2, index: 2 }), false);
     assert.equal(log.bytesFrom(2), 8);
   });
 
@@ -55,10 +55,10 @@ describe("EntryLog", () => {
 
   it("compares by epoch, then index (paper §5.4.1)", () => {
     const log = logOf(1, 2);
-    assert.equal(log.isAtMost({ epoch: 2, index: 2 }), true);
-    assert.equal(log.isAtMost({ epoch: 2, index: 1 }), false);
-    assert.equal(log.isAtMost({ epoch: 3, index: 1 }), true);
-    assert.equal(log.isAtMost({ epoch: 1, index: 9 }), false);
+    assert.equal(log.isUpToDate({ epoch: 2, index: 2 }), true);
+    assert.equal(log.isUpToDate({ epoch: 2, index: 1 }), false);
+    assert.equal(log.isUpToDate({ epoch: 3, index: 1 }), true);
+    assert.equal(log.isUpToDate({ epoch: 1, index: 9 }), false);
   });
 
   it("finds where another log may still agree", () => {
@@ -69,7 +69,7 @@ describe("EntryLog", () => {
     fc.assert(
       fc.property(epochs, fc.nat(35), fc.nat(60), (list, index, epoch) => {
         const log = logOf(...list);
-        const found = log.lastAtMostEpoch(index, epoch);
+        const found = log.findConflictByEpoch(index, epoch);
         const expected = [0, ...list].findLastIndex((e, i) => i <= Math.min(index, list.length) && e <= epoch);
         assert.equal(found, expected);
       }),

@@ -11,12 +11,12 @@ import { EntryArena, PackedEntry } from "./entry-arena.ts";
 
 const MAX_BLOCK_BYTES: number = 256 << 10;
 
-type Held = Entry | PackedEntry;
+type StoredEntry = Entry | PackedEntry;
 
 export class EntryLog {
   /** The position right before the first entry held: {0, 0}, or covered by a snapshot. */
   #base: Position;
-  #entries: Held[];
+  #entries: StoredEntry[];
   readonly #arena: EntryArena;
   #packedUpTo = 0;
   /** Sum of the entries' data, in bytes. */
@@ -50,36 +50,36 @@ export class EntryLog {
   }
 
   at(index: number): Entry | null {
-    const held = this.#held(index);
-    return held === undefined ? null : unpacked(held);
+    const stored = this.#storedAt(index);
+    return stored === undefined ? null : unpacked(stored);
   }
 
-  #held(index: number): Held | undefined {
+  #storedAt(index: number): StoredEntry | undefined {
     return this.#entries[index - this.#base.index - 1];
   }
 
   /** The epoch of the entry at an index, or null where the log does not reach. Known for the base, too. */
   epochAt(index: number): number | null {
     if (index === this.#base.index) return this.#base.epoch;
-    return this.#held(index)?.epoch ?? null;
+    return this.#storedAt(index)?.epoch ?? null;
   }
 
-  holds(position: Position): boolean {
+  contains(position: Position): boolean {
     return this.epochAt(position.index) === position.epoch;
   }
 
   /** Whether a log that ends at this position is at least as complete as this one (paper §5.4.1). */
-  isAtMost(last: Position): boolean {
+  isUpToDate(last: Position): boolean {
     return last.epoch > this.lastEpoch || (last.epoch === this.lastEpoch && last.index >= this.lastIndex);
   }
 
   append(entry: Entry): void {
-    if (entry.index !== this.lastIndex + 1 || entry.epoch < this.lastEpoch) this.#refuse(entry);
+    if (entry.index !== this.lastIndex + 1 || entry.epoch < this.lastEpoch) this.#throwOutOfOrder(entry);
     this.#entries.push(entry);
     this.#bytes += entry.data.length;
   }
 
-  #refuse(entry: Entry): never {
+  #throwOutOfOrder(entry: Entry): never {
     const last = `the last entry ${this.lastIndex} of epoch ${this.lastEpoch}`;
     throw new InvariantViolation(`entry ${entry.index} of epoch ${entry.epoch} does not follow ${last}`);
   }
@@ -96,7 +96,7 @@ export class EntryLog {
     if (index > this.lastIndex)
       throw new InvariantViolation(`cannot forget entries up to ${index}: the log ends at ${this.lastIndex}`);
     if (index <= this.#base.index) return;
-    const { epoch } = this.#held(index) as Held;
+    const { epoch } = this.#storedAt(index) as StoredEntry;
     for (const entry of this.#entries.splice(0, index - this.#base.index)) this.#bytes -= sizeOf(entry);
     this.#base = { epoch, index };
     this.#arena.release(index);
@@ -105,7 +105,7 @@ export class EntryLog {
   /** Moves the data of entries up to `index` into the arena. They must be committed. */
   pack(index: number): void {
     for (let next = Math.max(this.#packedUpTo, this.#base.index) + 1; next <= index; next++) {
-      this.#entries[next - this.firstIndex] = this.#arena.pack(this.#held(next) as Entry);
+      this.#entries[next - this.firstIndex] = this.#arena.pack(this.#storedAt(next) as Entry);
       this.#packedUpTo = next;
     }
   }
@@ -131,7 +131,7 @@ export class EntryLog {
     let end = start;
     let bytes = 0;
     while (end < this.#entries.length) {
-      bytes += sizeOf(this.#entries[end] as Held) + entryOverheadBytes;
+      bytes += sizeOf(this.#entries[end] as StoredEntry) + entryOverheadBytes;
       if (bytes > maxBytes && end > start) break;
       end++;
     }
@@ -142,7 +142,7 @@ export class EntryLog {
   bytesFrom(from: number): number {
     let bytes = 0;
     for (let index = Math.max(from, this.firstIndex); index <= this.lastIndex; index++) {
-      bytes += sizeOf(this.#held(index) as Held);
+      bytes += sizeOf(this.#storedAt(index) as StoredEntry);
     }
     return bytes;
   }
@@ -152,7 +152,7 @@ export class EntryLog {
    * entry at `index` has this epoch. Epochs never fall along a log, so a binary search finds it; both sides skip whole
    * epochs with it, and a long divergent tail costs one probe an epoch.
    */
-  lastAtMostEpoch(index: number, epoch: number): number {
+  findConflictByEpoch(index: number, epoch: number): number {
     let low = this.#base.index;
     let high = Math.min(index, this.lastIndex);
     if (high <= low) return high;
@@ -165,12 +165,12 @@ export class EntryLog {
   }
 }
 
-function unpacked(held: Held): Entry {
-  return held instanceof PackedEntry ? held.unpack() : held;
+function unpacked(stored: StoredEntry): Entry {
+  return stored instanceof PackedEntry ? stored.unpack() : stored;
 }
 
-function sizeOf(held: Held): number {
-  return held instanceof PackedEntry ? held.size : held.data.length;
+function sizeOf(stored: StoredEntry): number {
+  return stored instanceof PackedEntry ? stored.size : stored.data.length;
 }
 
 /** What an entry costs beside its data, in memory and in a message: makes many empty entries count. */

@@ -1,6 +1,6 @@
 import type { MemberId } from "../../../environment.ts";
 
 /** A member id for log lines. */
-export function name(id: MemberId): string {
+export function formatId(id: MemberId): string {
   return id.toString(16);
 }

@@ -5,9 +5,9 @@ import { ForwardedReads, maxForwardedReads } from "./forwarded-reads.ts";
 describe("reads forwarded to the leader", () => {
   it("share a question a turn, and its answer is taken once", () => {
     const reads = new ForwardedReads(5);
-    assert.ok(reads.add(1) && reads.add(2) && reads.hasFresh);
-    const token = reads.ask(100);
-    assert.equal(reads.hasFresh, false);
+    assert.ok(reads.add(1) && reads.add(2) && reads.hasUnsent);
+    const token = reads.startRequest(100);
+    assert.equal(reads.hasUnsent, false);
     assert.deepEqual(reads.take(token), [1, 2]);
     assert.equal(reads.take(token), null);
   });
@@ -16,20 +16,20 @@ describe("reads forwarded to the leader", () => {
     const [a, b] = [new ForwardedReads(5), new ForwardedReads(6)];
     a.add(1);
     b.add(1);
-    const token = a.ask(100);
-    assert.notEqual(token, b.ask(100));
+    const token = a.startRequest(100);
+    assert.notEqual(token, b.startRequest(100));
     assert.equal(b.take(token), null);
-    assert.ok(new ForwardedReads(0xffff_ffff).ask(0) < Number.MAX_SAFE_INTEGER);
+    assert.ok(new ForwardedReads(0xffff_ffff).startRequest(0) < Number.MAX_SAFE_INTEGER);
   });
 
   it("are overdue at their deadline, not before", () => {
     const reads = new ForwardedReads(5);
     reads.add(1);
-    const first = reads.ask(100);
+    const first = reads.startRequest(100);
     reads.add(2);
-    const second = reads.ask(200);
-    assert.deepEqual(reads.takeOverdue(99), []);
-    assert.deepEqual(reads.takeOverdue(100), [1]);
+    const second = reads.startRequest(200);
+    assert.deepEqual(reads.takeExpired(99), []);
+    assert.deepEqual(reads.takeExpired(100), [1]);
     assert.equal(reads.take(first), null);
     assert.deepEqual(reads.take(second), [2]);
   });
@@ -37,7 +37,7 @@ describe("reads forwarded to the leader", () => {
   it("are given back whether they were asked for or not", () => {
     const reads = new ForwardedReads(5);
     reads.add(1);
-    reads.ask(100);
+    reads.startRequest(100);
     reads.add(2);
     assert.deepEqual(reads.takeAll(), [1, 2]);
     assert.deepEqual(reads.takeAll(), []);

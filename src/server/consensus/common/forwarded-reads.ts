@@ -9,9 +9,9 @@
 export const maxForwardedReads = 65536;
 
 /** Tokens are below 2^53: 32 bits of incarnation, the rest counts. */
-const tokensPerLife = 2 ** 20;
+const tokensPerIncarnation = 2 ** 20;
 
-interface Question {
+interface PendingRequest {
   readonly ids: readonly number[];
   /** In ms, on the engine's clock. */
   readonly deadline: number;
@@ -20,8 +20,8 @@ interface Question {
 export class ForwardedReads {
   readonly #incarnation: number;
   /** Asked for, by token, in the order of deadlines. */
-  readonly #asked: Map<number, Question> = new Map();
-  #fresh: number[] = [];
+  readonly #inflight: Map<number, PendingRequest> = new Map();
+  #unsent: number[] = [];
   #tokens = 0;
 
   /** @param incarnation names this life of the member: 32 bits, not 0. */
@@ -31,55 +31,55 @@ export class ForwardedReads {
 
   /** A read of this turn. False: too many wait. */
   add(id: number): boolean {
-    if (this.#fresh.length >= maxForwardedReads) return false;
-    this.#fresh.push(id);
+    if (this.#unsent.length >= maxForwardedReads) return false;
+    this.#unsent.push(id);
     return true;
   }
 
-  get hasFresh(): boolean {
-    return this.#fresh.length > 0;
+  get hasUnsent(): boolean {
+    return this.#unsent.length > 0;
   }
 
   /** The token to ask the leader with, for all reads of this turn. */
-  ask(deadline: number): number {
+  startRequest(deadline: number): number {
     const token = this.#nextToken();
-    this.#asked.set(token, { ids: this.#fresh, deadline });
-    this.#fresh = [];
+    this.#inflight.set(token, { ids: this.#unsent, deadline });
+    this.#unsent = [];
     return token;
   }
 
   #nextToken(): number {
-    this.#tokens = (this.#tokens + 1) % tokensPerLife;
-    return this.#incarnation * tokensPerLife + this.#tokens;
+    this.#tokens = (this.#tokens + 1) % tokensPerIncarnation;
+    return this.#incarnation * tokensPerIncarnation + this.#tokens;
   }
 
   /** The reads that an answer is for; null: it is none of this life's, or came too late. */
   take(token: number): readonly number[] | null {
-    const question = this.#asked.get(token);
-    if (question === undefined) return null;
-    this.#asked.delete(token);
-    return question.ids;
+    const request = this.#inflight.get(token);
+    if (request === undefined) return null;
+    this.#inflight.delete(token);
+    return request.ids;
   }
 
   /** The reads whose answer is overdue. */
-  takeOverdue(now: number): readonly number[] {
-    if (this.#asked.size === 0) return [];
-    const overdue: number[] = [];
-    for (const [token, { ids, deadline }] of this.#asked) {
+  takeExpired(now: number): readonly number[] {
+    if (this.#inflight.size === 0) return [];
+    const expired: number[] = [];
+    for (const [token, { ids, deadline }] of this.#inflight) {
       if (deadline > now) break;
-      this.#asked.delete(token);
-      overdue.push(...ids);
+      this.#inflight.delete(token);
+      expired.push(...ids);
     }
-    return overdue;
+    return expired;
   }
 
   /** All of them: the leader they were meant for is no leader any more. */
   takeAll(): readonly number[] {
-    if (this.#asked.size === 0 && this.#fresh.length === 0) return [];
-    const all = [...this.#asked.values()].flatMap((question) => question.ids);
-    all.push(...this.#fresh);
-    this.#asked.clear();
-    this.#fresh = [];
+    if (this.#inflight.size === 0 && this.#unsent.length === 0) return [];
+    const all = [...this.#inflight.values()].flatMap((request) => request.ids);
+    all.push(...this.#unsent);
+    this.#inflight.clear();
+    this.#unsent = [];
     return all;
   }
 }

@@ -1,7 +1,7 @@
 /** The first entry of every log: the initial membership. */
 
 import { EntryKind, type Genesis } from "../engine.ts";
-import { encodeMembershipEntry, type Membership, membershipFault } from "../membership.ts";
+import { encodeMembershipEntry, type Membership, validateMembership } from "../membership.ts";
 
 /**
  * What each initial member of a new cluster writes to its disk before its first start. Entry 1 of epoch 1 counts as
@@ -10,8 +10,8 @@ import { encodeMembershipEntry, type Membership, membershipFault } from "../memb
  * @throws RangeError if the membership is invalid.
  */
 export function createGenesis(membership: Membership, context: Uint8Array, state: Uint8Array): Genesis {
-  const fault = membershipFault(membership);
-  if (fault !== null) throw new RangeError(`invalid initial membership: ${fault}`);
+  const problem = validateMembership(membership);
+  if (problem !== null) throw new RangeError(`invalid initial membership: ${problem}`);
   const data = encodeMembershipEntry({ membership, context });
   return { state, entries: [{ epoch: 1, index: 1, kind: EntryKind.membership, data }] };
 }

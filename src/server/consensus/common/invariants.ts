@@ -8,11 +8,11 @@
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
 import type { Role } from "../engine.ts";
-import { name } from "./format-id.ts";
+import { formatId } from "./format-id.ts";
 import type { EngineState } from "./state.ts";
 
 /** The values before a step. One instance is reused for all steps. */
-export class BaseBefore {
+export class BasePreviousState {
   epoch = 0;
   role: Role = "follower";
   leader: MemberId = 0n;
@@ -23,7 +23,7 @@ export class BaseBefore {
   durable = 0;
   lastIndex = 0;
 
-  remember(s: EngineState): void {
+  capture(s: EngineState): void {
     this.epoch = s.epoch;
     this.role = s.role;
     this.leader = s.leader;
@@ -37,15 +37,17 @@ export class BaseBefore {
 }
 
 /** Like `assert`, but formats the state only on failure. */
-export function must(condition: boolean, what: string, s: EngineState): void {
-  if (!condition) throw new InvariantViolation(`${what}: ${describe(s)}`);
+export function must(condition: boolean, description: string, s: EngineState): void {
+  if (!condition) throw new InvariantViolation(`${description}: ${describe(s)}`);
 }
 
 function describe(s: EngineState): string {
   const { log, writes } = s;
-  const peers = [...(s.lead?.progress.values() ?? [])].map((p) => `; ${name(p.id)} ${p.state} ${p.match}/${p.next}`);
+  const peers = [...(s.lead?.progress.values() ?? [])].map(
+    (p) => `; ${formatId(p.id)} ${p.state} ${p.match}/${p.next}`,
+  );
   return (
-    `${s.role} ${name(s.id)} in epoch ${s.epoch}, leader ${name(s.leader)}, ${s.describe()}, ` +
+    `${s.role} ${formatId(s.id)} in epoch ${s.epoch}, leader ${formatId(s.leader)}, ${s.describe()}, ` +
     `log ${log.firstIndex} to ${log.lastIndex} (epoch ${log.lastEpoch}), durable ${writes.durableIndex}, ` +
     `commit ${s.commit}, given out ${s.emitted}, applied ${s.applied}, snapshot ${s.snapshotIndex}, ` +
     `membership of entry ${s.memberships.activeIndex}${peers.join("")}`
@@ -54,7 +56,7 @@ function describe(s: EngineState): string {
 
 export function checkCommon(s: EngineState): void {
   const { log, lead } = s;
-  const leads = s.role === "leader";
+  const isLeader = s.role === "leader";
   must(s.applied <= s.emitted, "applied is beyond what was given out", s);
   must(s.emitted <= s.commit, "gave out more than is committed", s);
   must(s.commit <= log.lastIndex, "commit is beyond the last entry", s);
@@ -63,7 +65,7 @@ export function checkCommon(s: EngineState): void {
   must(log.lastEpoch <= s.epoch, "the last entry is of a later epoch than the member", s);
   must(s.writes.durableIndex <= log.lastIndex, "an entry is durable that is not in the log", s);
   must(s.memberships.activeIndex <= log.lastIndex, "the membership's entry is not in the log", s);
-  must(leads === (s.leader === s.id), "leading without believing so, or the reverse", s);
+  must(isLeader === (s.leader === s.id), "leading without believing so, or the reverse", s);
   must(s.role !== "preCandidate" || s.leader === 0n, "a preCandidate still follows a leader", s);
   if (lead === null) return;
   must(lead.uncommittedBytes >= 0, "a negative number of bytes is uncommitted", s);
@@ -75,7 +77,7 @@ export function checkCommon(s: EngineState): void {
   }
 }
 
-export function checkCommonChange(before: BaseBefore, s: EngineState): void {
+export function checkCommonChange(before: BasePreviousState, s: EngineState): void {
   must(s.epoch >= before.epoch, "the epoch went back", s);
   must(s.commit >= before.commit, "commit went back", s);
   must(s.applied >= before.applied, "applied went back", s);

@@ -13,7 +13,7 @@ import { assert } from "../../../errors.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { describeMembership, encodeMembershipEntry, isJoint, type Membership } from "../membership.ts";
 import { leaveJoint } from "../membership-change.ts";
-import { appendOwn } from "./log-updates.ts";
+import { appendAsLeader } from "./log-updates.ts";
 import { type AddPeer, updateProgress } from "./reconfiguration.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
@@ -24,7 +24,7 @@ export function appendMembership<S extends EngineState, L extends BaseLeadership
   context: Uint8Array,
   addPeer: AddPeer<S, L>,
 ): Entry {
-  const entry = appendOwn(s, lead, EntryKind.membership, encodeMembershipEntry({ membership, context }));
+  const entry = appendAsLeader(s, lead, EntryKind.membership, encodeMembershipEntry({ membership, context }));
   s.memberships.append(entry.index, membership);
   s.notice("info", `membership from entry ${entry.index} on: ${describeMembership(membership)}`, {
     index: entry.index,
@@ -45,11 +45,11 @@ export function continueChange<S extends EngineState, L extends BaseLeadership>(
 }
 
 /** Stops replicating to removed peers that know of their removal or have timed out. */
-export function dismissDeparted(s: EngineState, lead: BaseLeadership): void {
+export function dropRemovedPeers(s: EngineState, lead: BaseLeadership): void {
   for (const [id, p] of lead.progress) {
     const { departing } = p;
     if (departing === null || s.commit < departing.index) continue;
-    const told = p.match >= departing.index && p.sentCommit >= departing.index;
-    if (told || s.now >= departing.until) lead.progress.delete(id);
+    const notified = p.match >= departing.index && p.sentCommit >= departing.index;
+    if (notified || s.now >= departing.until) lead.progress.delete(id);
   }
 }

@@ -8,7 +8,7 @@
 import type { MemberId } from "../../../environment.ts";
 
 /** Who asked for a read index: a read of this member's owner, or a peer on behalf of its own. */
-export type ReadAsker =
+export type ReadOrigin =
   | { readonly from: "owner"; readonly id: number }
   | { readonly from: "peer"; readonly peer: MemberId; readonly token: number };
 
@@ -17,7 +17,7 @@ export interface ReadBatch {
   readonly round: number;
   /** The commit index when the round started. */
   readonly index: number;
-  readonly askers: readonly ReadAsker[];
+  readonly origins: readonly ReadOrigin[];
 }
 
 /** The most reads from peers that may wait at a leader: each is a whole turn of a peer's reads. More are turned away. */
@@ -27,44 +27,44 @@ const none: readonly never[] = Object.freeze([]);
 
 export class LeaderReads {
   /** Arrived before the leadership was settled. */
-  #parked: ReadAsker[] = [];
+  #parked: ReadOrigin[] = [];
   /** Arrived in this turn; the turn's end starts a round for them. */
-  #fresh: ReadAsker[] = [];
+  #queued: ReadOrigin[] = [];
   /** Waiting for a quorum to answer their round, oldest first. */
   #batches: ReadBatch[] = [];
 
   /** How many wait, where a batch counts as one. */
   get waiting(): number {
-    return this.#parked.length + this.#fresh.length + this.#batches.length;
+    return this.#parked.length + this.#queued.length + this.#batches.length;
   }
 
-  get hasFresh(): boolean {
-    return this.#fresh.length > 0;
+  get hasQueued(): boolean {
+    return this.#queued.length > 0;
   }
 
-  park(asker: ReadAsker): void {
-    this.#parked.push(asker);
+  park(origin: ReadOrigin): void {
+    this.#parked.push(origin);
   }
 
-  add(asker: ReadAsker): void {
-    this.#fresh.push(asker);
+  add(origin: ReadOrigin): void {
+    this.#queued.push(origin);
   }
 
-  takeParked(): readonly ReadAsker[] {
+  takeParked(): readonly ReadOrigin[] {
     const parked = this.#parked;
     if (parked.length > 0) this.#parked = [];
     return parked;
   }
 
-  takeFresh(): readonly ReadAsker[] {
-    const fresh = this.#fresh;
-    if (fresh.length > 0) this.#fresh = [];
-    return fresh;
+  takeQueued(): readonly ReadOrigin[] {
+    const queued = this.#queued;
+    if (queued.length > 0) this.#queued = [];
+    return queued;
   }
 
   /** A round starts, after all fresh reads arrived: it will confirm them. */
   batch(round: number, index: number): void {
-    if (this.#fresh.length > 0) this.#batches.push({ round, index, askers: this.takeFresh() });
+    if (this.#queued.length > 0) this.#batches.push({ round, index, origins: this.takeQueued() });
   }
 
   /** The batches that are confirmed when a quorum has answered `round`. */
@@ -78,9 +78,9 @@ export class LeaderReads {
   }
 
   /** Everyone that waits: the leadership is over. */
-  takeAll(): readonly ReadAsker[] {
-    const batched = this.#batches.flatMap((batch) => batch.askers);
+  takeAll(): readonly ReadOrigin[] {
+    const batched = this.#batches.flatMap((batch) => batch.origins);
     this.#batches = [];
-    return [...this.takeParked(), ...this.takeFresh(), ...batched];
+    return [...this.takeParked(), ...this.takeQueued(), ...batched];
   }
 }

@@ -5,11 +5,11 @@ import { InvariantViolation } from "../../../errors.ts";
 import type { Entry, EntryKind, SnapshotMeta } from "../engine.ts";
 import { sameMembership } from "../membership.ts";
 import { entryOverheadBytes } from "./entry-log.ts";
-import { name } from "./format-id.ts";
+import { formatId } from "./format-id.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
 /** Appends an entry of the leader's epoch. The next `effects()` sends and writes it. */
-export function appendOwn(s: EngineState, lead: BaseLeadership, kind: EntryKind, data: Uint8Array): Entry {
+export function appendAsLeader(s: EngineState, lead: BaseLeadership, kind: EntryKind, data: Uint8Array): Entry {
   const entry: Entry = { epoch: s.epoch, index: s.log.lastIndex + 1, kind, data };
   s.log.append(entry);
   lead.uncommittedBytes += data.length + entryOverheadBytes;
@@ -44,7 +44,7 @@ export function installSnapshot(s: EngineState, from: MemberId, snapshot: Snapsh
   s.applied = snapshot.index;
   s.snapshotIndex = snapshot.index;
   s.out.installSnapshot = snapshot;
-  s.notice("info", `installs a snapshot at index ${snapshot.index}`, { index: snapshot.index, from: name(from) });
+  s.notice("info", `installs a snapshot at index ${snapshot.index}`, { index: snapshot.index, from: formatId(from) });
 }
 
 /** Discards the entries up to `upTo`, which a durable snapshot covers. */

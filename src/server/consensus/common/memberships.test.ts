@@ -47,9 +47,9 @@ describe("MembershipLog", () => {
   it("scenario 23: a member may stand until its removal is committed", () => {
     const log = new MembershipLog(b, 1);
     log.append(5, c);
-    assert.equal(log.mayStand(1n, 4), true);
-    assert.equal(log.mayStand(1n, 5), false);
-    assert.equal(log.mayStand(2n, 5), true);
-    assert.equal(log.mayStand(3n, 4), false);
+    assert.equal(log.canCampaign(1n, 4), true);
+    assert.equal(log.canCampaign(1n, 5), false);
+    assert.equal(log.canCampaign(2n, 5), true);
+    assert.equal(log.canCampaign(3n, 4), false);
   });
 });

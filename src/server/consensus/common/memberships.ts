@@ -9,67 +9,67 @@ import type { MemberId } from "../../../environment.ts";
 import { assert, InvariantViolation } from "../../../errors.ts";
 import { isVoter, type Membership } from "../membership.ts";
 
-interface Step {
+interface MembershipRecord {
   readonly index: number;
   readonly membership: Membership;
 }
 
 export class MembershipLog {
   /** Ascending by index, never empty: the first is in force at or before the log's first entry. */
-  #steps: Step[];
+  #records: MembershipRecord[];
 
   constructor(base: Membership, index: number) {
-    this.#steps = [{ index, membership: base }];
+    this.#records = [{ index, membership: base }];
   }
 
   get active(): Membership {
-    return (this.#steps.at(-1) as Step).membership;
+    return (this.#records.at(-1) as MembershipRecord).membership;
   }
 
   /** Index of the entry that brought the active membership. */
   get activeIndex(): number {
-    return (this.#steps.at(-1) as Step).index;
+    return (this.#records.at(-1) as MembershipRecord).index;
   }
 
   /** The membership in force once everything up to `index` is committed. */
   at(index: number): Membership {
-    return this.#stepAt(index).membership;
+    return this.#recordAt(index).membership;
   }
 
   /** Index of the entry that brought the membership of `at(index)`; of the base, its own. */
   indexAt(index: number): number {
-    return this.#stepAt(index).index;
+    return this.#recordAt(index).index;
   }
 
-  #stepAt(index: number): Step {
-    const step = this.#steps.findLast((each) => each.index <= index) ?? this.#steps[0];
-    assert(step !== undefined, "there is always a membership");
-    return step;
+  #recordAt(index: number): MembershipRecord {
+    const record = this.#records.findLast((each) => each.index <= index) ?? this.#records[0];
+    assert(record !== undefined, "there is always a membership");
+    return record;
   }
 
   append(index: number, membership: Membership): void {
     if (index <= this.activeIndex)
       throw new InvariantViolation(`membership entry ${index} does not follow the one at ${this.activeIndex}`);
-    this.#steps.push({ index, membership });
+    this.#records.push({ index, membership });
   }
 
   truncateFrom(index: number): void {
     while (this.activeIndex >= index) {
-      if (this.#steps.length <= 1)
+      if (this.#records.length <= 1)
         throw new InvariantViolation(
           `the membership at ${this.activeIndex} is behind a snapshot and cannot be dropped`,
         );
-      this.#steps.pop();
+      this.#records.pop();
     }
   }
 
   /** Forgets memberships that were replaced at or before `index`. */
   compact(index: number): void {
-    while (this.#steps.length > 1 && (this.#steps[1] as Step).index <= index) this.#steps.shift();
+    while (this.#records.length > 1 && (this.#records[1] as MembershipRecord).index <= index) this.#records.shift();
   }
 
   reset(base: Membership, index: number): void {
-    this.#steps = [{ index, membership: base }];
+    this.#records = [{ index, membership: base }];
   }
 
   /**
@@ -77,8 +77,8 @@ export class MembershipLog {
    * that appended its own removal must be able to win again, because its log may be the longest (cowsql/raft#150); a
    * member whose removal is committed must not.
    */
-  mayStand(id: MemberId, commit: number): boolean {
+  canCampaign(id: MemberId, commit: number): boolean {
     if (isVoter(this.at(commit), id)) return true;
-    return this.#steps.some((step) => step.index > commit && isVoter(step.membership, id));
+    return this.#records.some((record) => record.index > commit && isVoter(record.membership, id));
   }
 }

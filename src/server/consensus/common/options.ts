@@ -2,11 +2,11 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { EngineOptions } from "../engine.ts";
 
-function demand(condition: boolean, message: string): void {
+function checkOption(condition: boolean, message: string): void {
   if (!condition) throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, message);
 }
 
-const positive = [
+const positiveOptions = [
   "electionTimeoutMs",
   "heartbeatIntervalMs",
   "diskStallMs",
@@ -19,22 +19,25 @@ const positive = [
 /** @throws QuorateError `CONFIG` naming the option, its value and what it should be. */
 export function checkOptions(options: EngineOptions): void {
   const { id, electionTimeoutMs, heartbeatIntervalMs, clockDriftMs, leaseReads, priority } = options;
-  demand(id > 0n && id < 1n << 64n, `member id ${id} must be from 1 to 2^64-1`);
-  for (const option of positive) {
+  checkOption(id > 0n && id < 1n << 64n, `member id ${id} must be from 1 to 2^64-1`);
+  for (const option of positiveOptions) {
     const value = options[option];
-    demand(Number.isFinite(value) && value > 0, `${option} is ${value}: it must be a number above 0`);
+    checkOption(Number.isFinite(value) && value > 0, `${option} is ${value}: it must be a number above 0`);
   }
-  demand(
+  checkOption(
     electionTimeoutMs >= 2 * heartbeatIntervalMs,
     `electionTimeoutMs is ${electionTimeoutMs}: it must be at least twice heartbeatIntervalMs (${heartbeatIntervalMs}); ten times is recommended`,
   );
-  demand(electionTimeoutMs < 2 ** 31, `electionTimeoutMs is ${electionTimeoutMs}: it must be below 2^31`);
-  demand(Number.isFinite(clockDriftMs) && clockDriftMs >= 0, `clockDriftMs is ${clockDriftMs}: it must be 0 or more`);
-  demand(
+  checkOption(electionTimeoutMs < 2 ** 31, `electionTimeoutMs is ${electionTimeoutMs}: it must be below 2^31`);
+  checkOption(
+    Number.isFinite(clockDriftMs) && clockDriftMs >= 0,
+    `clockDriftMs is ${clockDriftMs}: it must be 0 or more`,
+  );
+  checkOption(
     !leaseReads || clockDriftMs < electionTimeoutMs - heartbeatIntervalMs,
     `clockDriftMs is ${clockDriftMs}: with leaseReads it must be below electionTimeoutMs - heartbeatIntervalMs (${electionTimeoutMs - heartbeatIntervalMs})`,
   );
-  demand(
+  checkOption(
     Number.isInteger(priority) && Math.abs(priority) < 2 ** 31,
     `priority is ${priority}: it must be an integer between -2^31 and 2^31`,
   );

@@ -83,7 +83,7 @@ function deferrable(
 ): readonly BaseProgress[] {
   if (delayMs === 0 || lead.uncommittedBytes > MAX_DEFERRED_BYTES || lead.transfer !== null) return none;
   const { lastIndex } = s.log;
-  const deferred = peers.filter((p) => p.next <= lastIndex && mayWait(s, p));
+  const deferred = peers.filter((p) => p.next <= lastIndex && canDefer(s, p));
   if (deferred.length === 0 || s.commit === lastIndex) return deferred;
   deferred.sort((a, b) => b.roundTrip.averageMs - a.roundTrip.averageMs);
   const acknowledgesSoon = (id: MemberId): boolean => {
@@ -96,7 +96,7 @@ function deferrable(
 }
 
 /** A peer that lacks committed entries, other than by deferral, is catching up and must not be slowed down. */
-function mayWait(s: EngineState, p: BaseProgress): boolean {
+function canDefer(s: EngineState, p: BaseProgress): boolean {
   return !p.hasWatchers && (p.dueAt !== null || p.next > s.commit) && isHealthy(p) && !isDue(s, p);
 }
 

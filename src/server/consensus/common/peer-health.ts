@@ -1,7 +1,7 @@
 /** A leader's view of its peers' health: restarts, lost data, stalled disks and check-quorum. */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "./format-id.ts";
+import { formatId } from "./format-id.ts";
 import type { BaseProgress } from "./progress.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
@@ -10,7 +10,7 @@ import type { BaseLeadership, EngineState } from "./state.ts";
  * restarted, so its acknowledgements are discarded and a new session begins. An unknown incarnation in an older
  * session is a delayed message from before a restart.
  */
-export function admitResponse(
+export function acceptResponse(
   s: EngineState,
   lead: BaseLeadership,
   p: BaseProgress,
@@ -18,42 +18,46 @@ export function admitResponse(
   session: number,
   untrusted: boolean,
 ): boolean {
-  p.lastHeard = s.now;
+  p.lastResponseAt = s.now;
   if (incarnation !== p.incarnation) {
     if (session !== p.session) return false;
     if (p.incarnation !== 0) {
-      noteRestart(s, p);
+      recordRestart(s, p);
       return false;
     }
     p.incarnation = incarnation;
   }
-  noteTrust(s, lead, p, untrusted);
+  recordTrust(s, lead, p, untrusted);
   return true;
 }
 
-export function noteRestart(s: EngineState, p: BaseProgress): void {
-  s.notice("info", `${name(p.id)} restarted: probing its log again`, { peer: name(p.id), match: p.match });
+export function recordRestart(s: EngineState, p: BaseProgress): void {
+  s.notice("info", `${formatId(p.id)} restarted: probing its log again`, { peer: formatId(p.id), match: p.match });
   p.restarted();
 }
 
 /** Records whether the peer reports that it may have lost acknowledged entries. */
-export function noteTrust(s: EngineState, lead: BaseLeadership, p: BaseProgress, untrusted: boolean): void {
+export function recordTrust(s: EngineState, lead: BaseLeadership, p: BaseProgress, untrusted: boolean): void {
   if (untrusted && p.recovery === null) {
     p.recovery = { heartbeatRound: lead.heartbeatRound + 1, index: s.log.lastIndex };
-    s.notice("warn", `${name(p.id)} may have lost acknowledged entries: excluded from quorums until it catches up`, {
-      peer: name(p.id),
-      until: s.log.lastIndex,
-    });
+    s.notice(
+      "warn",
+      `${formatId(p.id)} may have lost acknowledged entries: excluded from quorums until it catches up`,
+      {
+        peer: formatId(p.id),
+        until: s.log.lastIndex,
+      },
+    );
   } else if (!untrusted && p.untrusted) {
     p.recovery = null;
-    s.notice("info", `${name(p.id)} has recovered and counts toward quorums again`, { peer: name(p.id) });
+    s.notice("info", `${formatId(p.id)} has recovered and counts toward quorums again`, { peer: formatId(p.id) });
   }
   p.untrusted = untrusted;
 }
 
 /** Whether a quorum responded within the last election timeout. Untrusted peers do not count. */
-export function hearsQuorum(s: EngineState, lead: BaseLeadership): boolean {
-  return s.hasCommitQuorum((id) => id === s.id || isHeard(s, lead.progress.get(id)));
+export function isQuorumActive(s: EngineState, lead: BaseLeadership): boolean {
+  return s.hasCommitQuorum((id) => id === s.id || isRecentlyActive(s, lead.progress.get(id)));
 }
 
 /**
@@ -62,13 +66,14 @@ export function hearsQuorum(s: EngineState, lead: BaseLeadership): boolean {
  */
 export function blockedByStalledPeers(s: EngineState, lead: BaseLeadership): boolean {
   if (s.log.lastIndex === s.commit) return false;
-  const stalls = (id: MemberId): boolean => lead.progress.get(id)?.stalled === true;
-  const writes = (id: MemberId): boolean => id === s.id || (isHeard(s, lead.progress.get(id)) && !stalls(id));
-  if (s.hasCommitQuorum(writes)) return false;
-  const others = (id: MemberId): boolean => id !== s.id && !stalls(id);
+  const isStalled = (id: MemberId): boolean => lead.progress.get(id)?.stalled === true;
+  const canWrite = (id: MemberId): boolean =>
+    id === s.id || (isRecentlyActive(s, lead.progress.get(id)) && !isStalled(id));
+  if (s.hasCommitQuorum(canWrite)) return false;
+  const others = (id: MemberId): boolean => id !== s.id && !isStalled(id);
   return s.hasElectionQuorum(others) && s.hasCommitQuorum(others);
 }
 
-function isHeard(s: EngineState, p: BaseProgress | undefined): boolean {
-  return p !== undefined && !p.untrusted && p.lastHeard >= s.now - s.options.electionTimeoutMs;
+function isRecentlyActive(s: EngineState, p: BaseProgress | undefined): boolean {
+  return p !== undefined && !p.untrusted && p.lastResponseAt >= s.now - s.options.electionTimeoutMs;
 }

@@ -49,7 +49,7 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   /** Until then a peer with watchers is told of commits at once, because it forwarded a proposal or a read. */
   eagerUntil: number = Number.NEGATIVE_INFINITY;
   /** Time of the peer's last response, ms. Starts as the time when this record was created. */
-  lastHeard: number;
+  lastResponseAt: number;
   /** 0: not known yet. */
   incarnation = 0;
   /** Echoed in responses, so that stale ones can be recognized. */
@@ -79,7 +79,7 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
     this.id = id;
     this.learner = setup.learner;
     this.next = setup.next ?? 1;
-    this.lastHeard = setup.now;
+    this.lastResponseAt = setup.now;
     this.#maxMessages = setup.maxMessages;
     this.#maxBytes = setup.maxBytes;
   }

@@ -16,9 +16,9 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "./format-id.ts";
+import { formatId } from "./format-id.ts";
 import { maxForwardedReads } from "./forwarded-reads.ts";
-import { maxPeerReads, type ReadAsker } from "./leader-reads.ts";
+import { maxPeerReads, type ReadOrigin } from "./leader-reads.ts";
 import { onAwaited } from "./pacing.ts";
 import type { BaseProgress } from "./progress.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
@@ -34,14 +34,14 @@ export function onRead(s: EngineState, id: number): void {
   }
 }
 
-function readAsLeader(s: EngineState, lead: BaseLeadership, asker: ReadAsker): void {
-  if (!s.settled) lead.reads.park(asker);
-  else if (leaseHolds(s, lead)) answer(s, asker, s.commit);
-  else lead.reads.add(asker);
+function readAsLeader(s: EngineState, lead: BaseLeadership, origin: ReadOrigin): void {
+  if (!s.settled) lead.reads.park(origin);
+  else if (hasValidLease(s, lead)) completeRead(s, origin, s.commit);
+  else lead.reads.add(origin);
 }
 
 /** Whether no other member can have become leader by now. */
-function leaseHolds(s: EngineState, lead: BaseLeadership): boolean {
+function hasValidLease(s: EngineState, lead: BaseLeadership): boolean {
   if (!s.options.leaseReads || lead.leaseForfeited || lead.transfer !== null || s.diskStalled) return false;
   return s.now < leaseUntil(s, lead);
 }
@@ -66,47 +66,47 @@ export function confirmedRound(s: EngineState, lead: BaseLeadership): number {
 
 /** Resumes the reads that waited for the leader's first commit. */
 export function releaseParkedReads(s: EngineState, lead: BaseLeadership): void {
-  for (const asker of lead.reads.takeParked()) readAsLeader(s, lead, asker);
+  for (const origin of lead.reads.takeParked()) readAsLeader(s, lead, origin);
 }
 
 /** Whether new reads need a heartbeat round. A leader that is a quorum by itself completes them here. */
 export function readsNeedRound(s: EngineState, lead: BaseLeadership): boolean {
-  if (!lead.reads.hasFresh) return false;
+  if (!lead.reads.hasQueued) return false;
   if (!s.hasCommitQuorum((id) => id === s.id)) return true;
-  for (const asker of lead.reads.takeFresh()) answer(s, asker, s.commit);
+  for (const origin of lead.reads.takeQueued()) completeRead(s, origin, s.commit);
   return false;
 }
 
 /** After a heartbeat response: completes the reads whose round is now confirmed. */
 export function confirmReads(s: EngineState, lead: BaseLeadership): void {
   if (lead.reads.waiting === 0) return;
-  for (const { index, askers } of lead.reads.takeConfirmed(confirmedRound(s, lead))) {
-    for (const asker of askers) answer(s, asker, index);
+  for (const { index, origins } of lead.reads.takeConfirmed(confirmedRound(s, lead))) {
+    for (const origin of origins) completeRead(s, origin, index);
   }
 }
 
-function answer(s: EngineState, asker: ReadAsker, index: number): void {
-  if (asker.from === "owner") s.out.reads.push({ id: asker.id, index });
+function completeRead(s: EngineState, origin: ReadOrigin, index: number): void {
+  if (origin.from === "owner") s.out.reads.push({ id: origin.id, index });
   else {
-    s.send(asker.peer, { type: "readResponse", token: asker.token, index, ok: true });
-    onAwaited(s, asker.peer, index);
+    s.send(origin.peer, { type: "readResponse", token: origin.token, index, ok: true });
+    onAwaited(s, origin.peer, index);
   }
 }
 
-function refuse(s: EngineState, asker: ReadAsker, detail: string): void {
-  if (asker.from === "owner") s.out.refuse(asker.id, "leadership lost", detail);
-  else s.send(asker.peer, { type: "readResponse", token: asker.token, index: 0, ok: false });
+function refuse(s: EngineState, origin: ReadOrigin, detail: string): void {
+  if (origin.from === "owner") s.out.refuse(origin.id, "leadership lost", detail);
+  else s.send(origin.peer, { type: "readResponse", token: origin.token, index: 0, ok: false });
 }
 
 /** Fails all pending reads when the leadership ends. */
-export function refuseLeaderReads(s: EngineState, lead: BaseLeadership, why: string): void {
-  for (const asker of lead.reads.takeAll()) refuse(s, asker, `this member is no longer the leader: ${why}`);
+export function refuseLeaderReads(s: EngineState, lead: BaseLeadership, reason: string): void {
+  for (const origin of lead.reads.takeAll()) refuse(s, origin, `this member is no longer the leader: ${reason}`);
 }
 
 /** On a follower: requests one read index from the leader for all new reads. */
 export function forwardReads(s: EngineState): void {
-  if (!s.forwardedReads.hasFresh) return;
-  const token = s.forwardedReads.ask(s.now + s.options.electionTimeoutMs);
+  if (!s.forwardedReads.hasUnsent) return;
+  const token = s.forwardedReads.startRequest(s.now + s.options.electionTimeoutMs);
   s.send(s.leader, { type: "readRequest", token });
 }
 
@@ -118,19 +118,19 @@ interface Requester {
 }
 
 /** Whether the request itself confirms the leadership for the reads behind it. It proves nothing for any other read. */
-function confirmsItself(s: EngineState, p: BaseProgress, requester: Requester): boolean {
+function requestConfirmsLeadership(s: EngineState, p: BaseProgress, requester: Requester): boolean {
   if (!s.settled || requester.epoch !== s.epoch) return false;
   if (requester.untrusted || p.untrusted || requester.incarnation !== p.incarnation) return false;
   return s.hasCommitQuorum((id) => id === s.id || id === p.id);
 }
 
 export function onReadRequest(s: EngineState, from: MemberId, token: number, requester: Requester): void {
-  const asker: ReadAsker = { from: "peer", peer: from, token };
+  const origin: ReadOrigin = { from: "peer", peer: from, token };
   const { leading } = s;
-  if (leading === null || leading.reads.waiting >= maxPeerReads) return refuse(s, asker, "");
+  if (leading === null || leading.reads.waiting >= maxPeerReads) return refuse(s, origin, "");
   const p = leading.progress.get(from);
-  if (p !== undefined && confirmsItself(s, p, requester)) answer(s, asker, s.commit);
-  else readAsLeader(s, leading, asker);
+  if (p !== undefined && requestConfirmsLeadership(s, p, requester)) completeRead(s, origin, s.commit);
+  else readAsLeader(s, leading, origin);
 }
 
 /** The response's epoch does not matter: its sender was the leader at some time after the request, which is enough. */
@@ -140,19 +140,19 @@ export function onReadResponse(s: EngineState, from: MemberId, token: number, in
   if (ids === null) return false;
   for (const id of ids) {
     if (ok) s.out.reads.push({ id, index });
-    else s.out.refuse(id, "leadership lost", `${name(from)} no longer leads, or has too many reads waiting: retry`);
+    else s.out.refuse(id, "leadership lost", `${formatId(from)} no longer leads, or has too many reads waiting: retry`);
   }
   return true;
 }
 
 /** Fails forwarded reads whose request or response was lost. */
 export function expireForwardedReads(s: EngineState): void {
-  for (const id of s.forwardedReads.takeOverdue(s.now)) {
-    const detail = `the leader ${name(s.leader)} did not respond within ${s.options.electionTimeoutMs} ms: retry`;
+  for (const id of s.forwardedReads.takeExpired(s.now)) {
+    const detail = `the leader ${formatId(s.leader)} did not respond within ${s.options.electionTimeoutMs} ms: retry`;
     s.out.refuse(id, "leadership lost", detail);
   }
 }
 
-export function refuseForwardedReads(s: EngineState, why: string): void {
-  for (const id of s.forwardedReads.takeAll()) s.out.refuse(id, "leadership lost", why);
+export function refuseForwardedReads(s: EngineState, reason: string): void {
+  for (const id of s.forwardedReads.takeAll()) s.out.refuse(id, "leadership lost", reason);
 }

@@ -9,7 +9,7 @@
 import type { MemberId } from "../../../environment.ts";
 import { describeMembership, isJoint, isMember, type Membership, type MembershipChange } from "../membership.ts";
 import { changeMembership } from "../membership-change.ts";
-import { name } from "./format-id.ts";
+import { formatId } from "./format-id.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 import { abortTransfer } from "./transfer.ts";
 
@@ -37,13 +37,13 @@ export function validateChange(
   } else {
     const step = changeMembership(current, change);
     if (step.kind === "unknown") {
-      out.refuse(id, "unknown member", `${name(step.member)} is not a member: ${describeMembership(current)}`);
+      out.refuse(id, "unknown member", `${formatId(step.member)} is not a member: ${describeMembership(current)}`);
     } else if (step.kind === "invalid") {
-      out.refuse(id, "invalid change", step.fault);
+      out.refuse(id, "invalid change", step.reason);
     } else {
-      const behind = learnerBehind(s, lead, change);
-      if (behind === null) return step;
-      out.refuse(id, "learner not ready", behind);
+      const blocker = promotionBlocker(s, lead, change);
+      if (blocker === null) return step;
+      out.refuse(id, "learner not ready", blocker);
     }
   }
   return null;
@@ -53,15 +53,20 @@ export function validateChange(
  * Why a learner cannot be promoted yet, or null. A lagging voter could stall commits, but under load some entries are
  * always in flight, so a lag of up to `maxInflightBytes` is allowed.
  */
-function learnerBehind(s: EngineState, lead: BaseLeadership, change: MembershipChange): string | null {
+function promotionBlocker(s: EngineState, lead: BaseLeadership, change: MembershipChange): string | null {
   for (const { id, role } of change.set) {
     if (role !== "voter" || !s.membership.learners.includes(id)) continue;
     const p = lead.progress.get(id);
     const lag = p === undefined ? s.log.lastIndex : s.log.lastIndex - p.match;
-    const heard = p !== undefined && p.lastHeard >= s.now - s.options.electionTimeoutMs && p.incarnation !== 0;
-    const near = p !== undefined && p.match + 1 >= s.log.firstIndex;
-    if (!heard || !near || p.state !== "replicate" || s.log.bytesFrom(p.match + 1) > s.options.maxInflightBytes) {
-      return `${name(id)} is ${lag} entries behind${heard ? "" : " and has not responded recently"}: wait until it has caught up`;
+    const isActive = p !== undefined && p.lastResponseAt >= s.now - s.options.electionTimeoutMs && p.incarnation !== 0;
+    const canCatchUpFromLog = p !== undefined && p.match + 1 >= s.log.firstIndex;
+    if (
+      !isActive ||
+      !canCatchUpFromLog ||
+      p.state !== "replicate" ||
+      s.log.bytesFrom(p.match + 1) > s.options.maxInflightBytes
+    ) {
+      return `${formatId(id)} is ${lag} entries behind${isActive ? "" : " and has not responded recently"}: wait until it has caught up`;
     }
   }
   return null;

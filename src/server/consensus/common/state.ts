@@ -5,20 +5,20 @@ import { type EngineOptions, type EngineStart, EntryKind, type Notice, type Role
 import { decodeMembershipEntry, emptyMembership, hasQuorum, type Membership, quorumReached } from "../membership.ts";
 import { SeededRandom } from "../random.ts";
 import { EntryLog } from "./entry-log.ts";
-import { name } from "./format-id.ts";
+import { formatId } from "./format-id.ts";
 import { ForwardedReads } from "./forwarded-reads.ts";
 import type { LeaderReads } from "./leader-reads.ts";
 import { MembershipLog } from "./memberships.ts";
 import { Outbox } from "./outbox.ts";
 import type { BaseProgress } from "./progress.ts";
-import { PreferencePause } from "./transfer-backoff.ts";
+import { TransferBackoff } from "./transfer-backoff.ts";
 import { Writes } from "./writes.ts";
 
 export interface Transfer {
   readonly to: MemberId;
   readonly deadline: number;
   /** The target has been told to start its election. */
-  told: boolean;
+  takeOverSent: boolean;
 }
 
 /** Leader-only state. It is dropped as a whole when the leadership ends. */
@@ -93,7 +93,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
 
   readonly forwardedReads: ForwardedReads;
   readonly priorities: Map<MemberId, number> = new Map();
-  readonly preferencePause: PreferencePause;
+  readonly transferBackoff: TransferBackoff;
   dropped = 0;
 
   constructor(options: EngineOptions, start: EngineStart, now: number, saved: SavedState) {
@@ -103,7 +103,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     this.lastTick = now;
     this.random = new SeededRandom(options.seed);
     this.incarnation = this.random.uint32() || 1;
-    this.preferencePause = new PreferencePause(options.electionTimeoutMs);
+    this.transferBackoff = new TransferBackoff(options.electionTimeoutMs);
     this.forwardedReads = new ForwardedReads(this.incarnation);
     const base = start.snapshot ?? { epoch: 0, index: 0, membership: emptyMembership };
     this.log = new EntryLog(base, start.entries, options.maxMessageBytes);
@@ -214,7 +214,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   }
 
   notice(level: Notice["level"], message: string, fields: Readonly<Record<string, unknown>> = {}): void {
-    this.out.notices.push({ level, message, fields: { member: name(this.id), epoch: this.epoch, ...fields } });
+    this.out.notices.push({ level, message, fields: { member: formatId(this.id), epoch: this.epoch, ...fields } });
   }
 }
 
@@ -225,5 +225,5 @@ export function isOnlyVoter(s: EngineState): boolean {
 
 /** Names the leader, for the detail of a "not leader" refusal. */
 export function leaderHint(s: EngineState): string {
-  return s.leader === 0n ? "no leader is known" : `${name(s.leader)} leads epoch ${s.epoch}`;
+  return s.leader === 0n ? "no leader is known" : `${formatId(s.leader)} leads epoch ${s.epoch}`;
 }

@@ -3,7 +3,7 @@ import type { Role, Status } from "../engine.ts";
 import type { Membership } from "../membership.ts";
 
 /** The parts of a status whose change an owner acts on; commit and applied tell of themselves. */
-export type Watched = Pick<
+export type TrackedStatus = Pick<
   Status,
   "role" | "leader" | "epoch" | "membership" | "settled" | "transferee" | "untrusted" | "diskStalled"
 >;
@@ -20,7 +20,7 @@ export class StatusWatch {
   #diskStalled = false;
 
   /** Whether anything is different from the last call. The first call says yes. */
-  changed(s: Watched): boolean {
+  changed(s: TrackedStatus): boolean {
     if (
       s.role === this.#role &&
       s.leader === this.#leader &&

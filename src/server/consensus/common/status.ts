@@ -58,7 +58,7 @@ function peersOf(s: EngineState): ReadonlyMap<MemberId, PeerProgress> {
     if (p.departing !== null) continue;
     const { learner, match, next, inflightMessages, inflightBytes, lostData, untrusted } = p;
     const state = p.state === "idle" ? "probe" : p.state;
-    const active = p.incarnation !== 0 && p.lastHeard >= s.now - s.options.electionTimeoutMs;
+    const active = p.incarnation !== 0 && p.lastResponseAt >= s.now - s.options.electionTimeoutMs;
     peers.set(p.id, { learner, state, match, next, inflightMessages, inflightBytes, active, lostData, untrusted });
   }
   return peers;

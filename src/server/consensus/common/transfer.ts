@@ -4,7 +4,7 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "./format-id.ts";
+import { formatId } from "./format-id.ts";
 import type { BaseProgress } from "./progress.ts";
 import { type BaseLeadership, type EngineState, leaderHint } from "./state.ts";
 
@@ -22,45 +22,45 @@ export function onTransfer(s: EngineState, id: number, to: MemberId): void {
     // A transfer to the leader itself only cancels the transfer in progress.
     if (lead.transfer !== null) abortTransfer(s, lead, "a transfer to the current leader was requested");
   } else if (!s.membership.voters.includes(target)) {
-    out.refuse(id, "bad transferee", `${name(target)} is not a voter`);
+    out.refuse(id, "bad transferee", `${formatId(target)} is not a voter`);
   } else if (lead.progress.get(target)?.untrusted === true) {
-    out.refuse(id, "bad transferee", `${name(target)} has not recovered from the loss of entries`);
+    out.refuse(id, "bad transferee", `${formatId(target)} has not recovered from the loss of entries`);
   } else if (lead.transfer?.to !== target) {
     startTransfer(s, lead, target);
   }
 }
 
 function startTransfer(s: EngineState, lead: BaseLeadership, to: MemberId): void {
-  lead.transfer = { to, deadline: s.now + s.options.electionTimeoutMs, told: false };
-  s.notice("info", `transferring leadership to ${name(to)}`, { to: name(to) });
+  lead.transfer = { to, deadline: s.now + s.options.electionTimeoutMs, takeOverSent: false };
+  s.notice("info", `transferring leadership to ${formatId(to)}`, { to: formatId(to) });
 }
 
 /** Tells the target to take over as soon as it has the whole log. */
 export function continueTransfer(s: EngineState, lead: BaseLeadership): void {
   const { transfer } = lead;
-  if (transfer === null || transfer.told) return;
+  if (transfer === null || transfer.takeOverSent) return;
   const p = lead.progress.get(transfer.to);
   if (p === undefined || !p.following || p.match < s.log.lastIndex) return;
-  transfer.told = true;
-  tellToTakeOver(s, lead, p.id);
+  transfer.takeOverSent = true;
+  requestTakeOver(s, lead, p.id);
 }
 
-function tellToTakeOver(s: EngineState, lead: BaseLeadership, to: MemberId): void {
+function requestTakeOver(s: EngineState, lead: BaseLeadership, to: MemberId): void {
   // The target may now win at any time in this epoch, even after the transfer is aborted here.
   lead.leaseForfeited = true;
   s.sendTakeOver(to);
 }
 
-export function abortTransfer(s: EngineState, lead: BaseLeadership, why: string): void {
+export function abortTransfer(s: EngineState, lead: BaseLeadership, reason: string): void {
   if (lead.transfer === null) return;
-  s.notice("warn", `leadership transfer aborted: ${why}`, { to: name(lead.transfer.to) });
+  s.notice("warn", `leadership transfer aborted: ${reason}`, { to: formatId(lead.transfer.to) });
   lead.transfer = null;
 }
 
 export function tickTransfer(s: EngineState, lead: BaseLeadership): void {
   const { transfer } = lead;
   if (transfer !== null && s.now >= transfer.deadline) {
-    abortTransfer(s, lead, `${name(transfer.to)} did not take over within ${s.options.electionTimeoutMs} ms`);
+    abortTransfer(s, lead, `${formatId(transfer.to)} did not take over within ${s.options.electionTimeoutMs} ms`);
   }
 }
 
@@ -70,18 +70,18 @@ function bestSuccessor(s: EngineState, lead: BaseLeadership): BaseProgress | nul
   const rank = (p: BaseProgress): number => s.priorities.get(p.id) ?? 0;
   for (const p of lead.progress.values()) {
     if (!s.membership.voters.includes(p.id) || p.untrusted || p.stalled || !p.following) continue;
-    if (p.lastHeard < s.now - s.options.electionTimeoutMs) continue;
+    if (p.lastResponseAt < s.now - s.options.electionTimeoutMs) continue;
     if (best === null || p.match > best.match || (p.match === best.match && rank(p) > rank(best))) best = p;
   }
   return best;
 }
 
 /** Before resigning: tells the best successor, if any, to take over. Returns `why` with its name added, for the log. */
-export function nominateSuccessor(s: EngineState, lead: BaseLeadership, why: string): string {
+export function nominateSuccessor(s: EngineState, lead: BaseLeadership, reason: string): string {
   const successor = bestSuccessor(s, lead);
-  if (successor === null) return why;
-  tellToTakeOver(s, lead, successor.id);
-  return `${why}; asked ${name(successor.id)} to take over`;
+  if (successor === null) return reason;
+  requestTakeOver(s, lead, successor.id);
+  return `${reason}; asked ${formatId(successor.id)} to take over`;
 }
 
 /**
@@ -89,12 +89,12 @@ export function nominateSuccessor(s: EngineState, lead: BaseLeadership, why: str
  * timeouts. Attempts back off (transfer-backoff.ts).
  * @param reconfiguring a membership change rules out a transfer for now.
  */
-export function preferOther(s: EngineState, lead: BaseLeadership, reconfiguring: boolean): void {
+export function maybeTransferToPreferred(s: EngineState, lead: BaseLeadership, reconfiguring: boolean): void {
   const { electionTimeoutMs, priority } = s.options;
   let best: BaseProgress | null = null;
   for (const p of lead.progress.values()) {
-    const heard = p.lastHeard >= s.now - electionTimeoutMs && !p.untrusted && !p.stalled;
-    const keepsUp = heard && p.state === "replicate" && p.match >= lead.commitAtHeartbeat;
+    const isActive = p.lastResponseAt >= s.now - electionTimeoutMs && !p.untrusted && !p.stalled;
+    const keepsUp = isActive && p.state === "replicate" && p.match >= lead.commitAtHeartbeat;
     if (!keepsUp) p.keepsUpSince = Number.POSITIVE_INFINITY;
     else if (p.keepsUpSince === Number.POSITIVE_INFINITY) p.keepsUpSince = s.now;
     const peerPriority = s.priorities.get(p.id) ?? priority;
@@ -103,8 +103,8 @@ export function preferOther(s: EngineState, lead: BaseLeadership, reconfiguring:
     if (best === null || peerPriority > (s.priorities.get(best.id) ?? priority)) best = p;
   }
   lead.commitAtHeartbeat = s.commit;
-  if (best === null || lead.transfer !== null || !s.preferencePause.isOver(s.now)) return;
+  if (best === null || lead.transfer !== null || !s.transferBackoff.hasElapsed(s.now)) return;
   if (!s.settled || reconfiguring) return;
-  s.preferencePause.begin(s.now);
+  s.transferBackoff.begin(s.now);
   startTransfer(s, lead, best.id);
 }

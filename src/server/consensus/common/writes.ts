@@ -12,7 +12,7 @@ import { InvariantViolation } from "../../../errors.ts";
 import type { SnapshotMeta, Write } from "../engine.ts";
 import type { EntryLog } from "./entry-log.ts";
 
-interface Underway {
+interface InflightWrite {
   readonly number: number;
   /** Last index of the log that is on disk once this write is, as far as it is still in the log. */
   lastIndex: number;
@@ -24,7 +24,7 @@ export class Writes {
   #issued = 0;
   #durable = 0;
   #durableIndex: number;
-  #underway: Underway[] = [];
+  #inflight: InflightWrite[] = [];
   #snapshot: SnapshotMeta | null = null;
   #truncateFrom: number | null = null;
   /** First index that no write has carried yet. */
@@ -59,7 +59,7 @@ export class Writes {
   /** The write that everything changed so far is part of: what a promise made now must wait for. 0: all is durable. */
   barrier(log: EntryLog): number {
     if (this.pending(log)) return this.#issued + 1;
-    return this.#underway.length > 0 ? this.#issued : 0;
+    return this.#inflight.length > 0 ? this.#issued : 0;
   }
 
   stateChanged(): void {
@@ -73,19 +73,19 @@ export class Writes {
       this.#truncateFrom = index;
     }
     this.#durableIndex = Math.min(this.#durableIndex, index - 1);
-    for (const write of this.#underway) write.lastIndex = Math.min(write.lastIndex, index - 1);
+    for (const write of this.#inflight) write.lastIndex = Math.min(write.lastIndex, index - 1);
   }
 
   /**
    * The log starts anew behind a snapshot that is on disk already. `whole`: entries behind it, which the storage keeps if
    * it holds the snapshot's position, are dropped there too; those that stay are appended after this.
    */
-  restarted(snapshot: SnapshotMeta, whole = false): void {
+  restarted(snapshot: SnapshotMeta, truncateTail = false): void {
     this.#snapshot = snapshot;
-    this.#truncateFrom = whole ? snapshot.index + 1 : null;
+    this.#truncateFrom = truncateTail ? snapshot.index + 1 : null;
     this.#nextIndex = snapshot.index + 1;
     this.#durableIndex = snapshot.index;
-    for (const write of this.#underway) write.lastIndex = snapshot.index;
+    for (const write of this.#inflight) write.lastIndex = snapshot.index;
   }
 
   /** Hands out what has changed as one write, or null. `encodeState` is asked only if the state changed. */
@@ -99,7 +99,7 @@ export class Writes {
       entries: log.lastIndex >= this.#nextIndex ? log.slice(this.#nextIndex, log.lastIndex) : [],
       state: this.#stateChanged ? encodeState() : null,
     };
-    this.#underway.push({ number: this.#issued, lastIndex: log.lastIndex, issuedAt: now });
+    this.#inflight.push({ number: this.#issued, lastIndex: log.lastIndex, issuedAt: now });
     this.#snapshot = null;
     this.#truncateFrom = null;
     this.#nextIndex = log.lastIndex + 1;
@@ -114,16 +114,16 @@ export class Writes {
     if (number <= this.#durable) return false;
     this.#durable = number;
     let done = 0;
-    while (done < this.#underway.length && (this.#underway[done] as Underway).number <= number) {
-      this.#durableIndex = Math.max(this.#durableIndex, (this.#underway[done] as Underway).lastIndex);
+    while (done < this.#inflight.length && (this.#inflight[done] as InflightWrite).number <= number) {
+      this.#durableIndex = Math.max(this.#durableIndex, (this.#inflight[done] as InflightWrite).lastIndex);
       done++;
     }
-    this.#underway.splice(0, done);
+    this.#inflight.splice(0, done);
     return true;
   }
 
   /** When the oldest write that is not durable was handed out, in ms; null: all is durable. */
   get oldestIssuedAt(): number | null {
-    return this.#underway[0]?.issuedAt ?? null;
+    return this.#inflight[0]?.issuedAt ?? null;
   }
 }

@@ -3,10 +3,10 @@
  * of a log that only ever grows behind its leader's are Raft's and Zab's.
  */
 
-import type { EnginePeek } from "../inspect.ts";
+import type { EngineInspector } from "../inspect.ts";
 import { paxosProperties } from "../paxos/invariant-checks/properties.ts";
 import { zabProperties } from "../zab/invariant-checks/properties.ts";
-import { LeaderIsHeard } from "./check-quorum.ts";
+import { CheckQuorum } from "./check-quorum.ts";
 import { CommitRule } from "./commit-rule.ts";
 import { CommittedEntries } from "./committed-entries.ts";
 import { ConfigurationSafety } from "./configuration-safety.ts";
@@ -17,38 +17,38 @@ import { FreshReads } from "./fresh-reads.ts";
 import { LeaderAppendOnly } from "./leader-append-only.ts";
 import { LeaderCompleteness } from "./leader-completeness.ts";
 import { LogMatching } from "./log-matching.ts";
-import { CommitGrows } from "./monotonic-commit.ts";
-import { EpochsGrow } from "./monotonic-epoch.ts";
+import { MonotonicCommit } from "./monotonic-commit.ts";
+import { MonotonicEpoch } from "./monotonic-epoch.ts";
 import { OneVote } from "./one-vote.ts";
-import { DurableBeforeSaid } from "./persist-before-send.ts";
+import { PersistBeforeSend } from "./persist-before-send.ts";
 import type { ObservedGroup, Property } from "./property.ts";
 import { SnapshotIsSent } from "./snapshot-is-sent.ts";
 import { SnapshotSafety } from "./snapshot-safety.ts";
-import { StalledDiskResigns } from "./stalled-leader-steps-down.ts";
+import { StalledLeaderStepsDown } from "./stalled-leader-steps-down.ts";
 import { StateMachineSafety } from "./state-machine-safety.ts";
-import { HandOverEnds } from "./transfer-terminates.ts";
+import { TransferTerminates } from "./transfer-terminates.ts";
 
-type PropertySet = (group: ObservedGroup, peek: EnginePeek) => readonly Property[];
+type PropertySet = (group: ObservedGroup, inspector: EngineInspector) => readonly Property[];
 
-const everyEngine: PropertySet = (group, peek) => [
+const commonProperties: PropertySet = (group, inspector) => [
   new Durability(),
   new ElectionSafety(),
   new ElectedByQuorum(group),
   new StateMachineSafety(group),
   new OneVote(),
-  new DurableBeforeSaid(group),
-  new EpochsGrow(peek),
-  new CommitGrows(),
+  new PersistBeforeSend(group),
+  new MonotonicEpoch(inspector),
+  new MonotonicCommit(),
   new FreshReads(group),
   new SnapshotSafety(group),
-  new LeaderIsHeard(),
-  new HandOverEnds(),
-  new StalledDiskResigns(),
+  new CheckQuorum(),
+  new TransferTerminates(),
+  new StalledLeaderStepsDown(),
   new SnapshotIsSent(),
 ];
 
 /** Members hold one leader's log, each up to some entry. */
-const oneLog =
+const logProperties =
   (ownEpochOnly: boolean): PropertySet =>
   (group) => [
     new CommitRule(group, ownEpochOnly),
@@ -60,7 +60,7 @@ const oneLog =
   ];
 
 /** Members hold slots, each with a value of some ballot. */
-const slots: PropertySet = (group) => [
+const slotProperties: PropertySet = (group) => [
   new CommitRule(group, false),
   new LeaderAppendOnly(),
   new LeaderCompleteness(group),
@@ -68,17 +68,17 @@ const slots: PropertySet = (group) => [
 ];
 
 /** What holds of one protocol beside what holds of all, by its name. */
-const own: ReadonlyMap<string, PropertySet> = new Map([
-  ["raft", oneLog(true)],
-  ["paxos", slots],
+const protocolProperties: ReadonlyMap<string, PropertySet> = new Map([
+  ["raft", logProperties(true)],
+  ["paxos", slotProperties],
   // A leader's whole history counts as its own once a quorum has taken it over.
-  ["zab", (group, peek) => [...zabProperties(group), ...oneLog(false)(group, peek)]],
+  ["zab", (group, inspector) => [...zabProperties(group), ...logProperties(false)(group, inspector)]],
 ]);
 
 /**
  * A protocol's own properties first: they say more precisely what went wrong.
  * @param engine the protocol's name; of one that is not known here, what holds of all.
  */
-export function propertiesOf(engine: string, group: ObservedGroup, peek: EnginePeek): readonly Property[] {
-  return [...(own.get(engine)?.(group, peek) ?? []), ...everyEngine(group, peek)];
+export function propertiesOf(engine: string, group: ObservedGroup, inspector: EngineInspector): readonly Property[] {
+  return [...(protocolProperties.get(engine)?.(group, inspector) ?? []), ...commonProperties(group, inspector)];
 }

@@ -8,53 +8,53 @@ import type { MemberId } from "../../../environment.ts";
 import type { Input } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
-import { suffices } from "./quorum.ts";
+import { isCommitQuorum } from "./quorum.ts";
 
 /** Election timeouts without a quorum that a leader may take to notice. */
-const PATIENCE = 4;
+const GRACE_TIMEOUTS = 4;
 
 /** What a leader heard in its epoch. */
-interface Hearing {
+interface QuorumContact {
   readonly epoch: number;
   /** When each was heard last, by the leader's awake time. */
-  readonly heard: Map<MemberId, number>;
+  readonly lastMessageAt: Map<MemberId, number>;
   /** When a quorum was there last. */
   quorumAt: number;
 }
 
-export class LeaderIsHeard implements Property {
+export class CheckQuorum implements Property {
   readonly name = "a leader hears a quorum";
   readonly source = "Raft thesis §6.2; Howard and Abraham, Raft does not guarantee liveness (2020)";
-  readonly #hearings = new Map<ObservedMember, Hearing>();
+  readonly #contacts = new Map<ObservedMember, QuorumContact>();
 
   started(member: ObservedMember): void {
-    this.#hearings.delete(member);
+    this.#contacts.delete(member);
   }
 
   stepped(member: ObservedMember, input: Input): void {
     const { now, awakeMs } = member;
     if (now.role !== "leader") return;
-    if (input.type === "message") this.#hearing(member).heard.set(input.from, awakeMs);
-    else if (input.type === "tick") this.#look(member, this.#hearing(member));
+    if (input.type === "message") this.#contactOf(member).lastMessageAt.set(input.from, awakeMs);
+    else if (input.type === "tick") this.#check(member, this.#contactOf(member));
   }
 
-  #hearing(member: ObservedMember): Hearing {
+  #contactOf(member: ObservedMember): QuorumContact {
     const { now, awakeMs } = member;
-    const known = this.#hearings.get(member);
+    const known = this.#contacts.get(member);
     if (known !== undefined && known.epoch === now.epoch) return known;
-    const hearing = { epoch: now.epoch, heard: new Map<MemberId, number>(), quorumAt: awakeMs };
-    this.#hearings.set(member, hearing);
-    return hearing;
+    const contact = { epoch: now.epoch, lastMessageAt: new Map<MemberId, number>(), quorumAt: awakeMs };
+    this.#contacts.set(member, contact);
+    return contact;
   }
 
-  #look(member: ObservedMember, hearing: Hearing): void {
+  #check(member: ObservedMember, contact: QuorumContact): void {
     const { now, awakeMs, options } = member;
     const { electionTimeoutMs } = options;
-    const lately = (id: MemberId): boolean =>
-      id === member.id || (hearing.heard.get(id) ?? Number.NEGATIVE_INFINITY) >= awakeMs - electionTimeoutMs;
-    if (suffices(now.membership, options, lately)) hearing.quorumAt = awakeMs;
-    const silentMs = awakeMs - hearing.quorumAt;
-    if (silentMs <= PATIENCE * electionTimeoutMs) return;
+    const isRecentlyActive = (id: MemberId): boolean =>
+      id === member.id || (contact.lastMessageAt.get(id) ?? Number.NEGATIVE_INFINITY) >= awakeMs - electionTimeoutMs;
+    if (isCommitQuorum(now.membership, options, isRecentlyActive)) contact.quorumAt = awakeMs;
+    const silentMs = awakeMs - contact.quorumAt;
+    if (silentMs <= GRACE_TIMEOUTS * electionTimeoutMs) return;
     violated(
       this,
       member,

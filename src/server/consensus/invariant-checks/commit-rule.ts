@@ -7,17 +7,17 @@ import type { MemberId } from "../../../environment.ts";
 import type { EngineStart, Position } from "../engine.ts";
 import { describeMembership, type Membership } from "../membership.ts";
 import type { ObservedMember } from "./observed-member.ts";
-import { type Advance, type ObservedGroup, type Property, violated } from "./property.ts";
-import { suffices } from "./quorum.ts";
+import { type CommitAdvance, type ObservedGroup, type Property, violated } from "./property.ts";
+import { isCommitQuorum } from "./quorum.ts";
 
 /** Whether a member would find this entry, or a snapshot that covers it, if it started now. */
-export type DiskTruth = (id: MemberId, position: Position) => boolean;
+export type DiskProbe = (id: MemberId, position: Position) => boolean;
 
 export class CommitRule implements Property {
   readonly name = "commit rule";
   readonly source = "Raft figure 2 and §5.4.2 (figure 8); openraft#1802; etcd#14370";
   /** What the disks really hold, beside what they reported; null: do not ask. */
-  diskTruth: DiskTruth | null = null;
+  diskProbe: DiskProbe | null = null;
   readonly #group: ObservedGroup;
   readonly #ownEpochOnly: boolean;
 
@@ -34,8 +34,8 @@ export class CommitRule implements Property {
     }
   }
 
-  advanced(member: ObservedMember, { to, news }: Advance): void {
-    if (news > to) return;
+  advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
+    if (firstNew > to) return;
     const { before, now } = member;
     // Having committed its own removal, it resigns with the same input.
     const epoch = before.role === "leader" ? before.epoch : now.role === "leader" ? now.epoch : null;
@@ -49,21 +49,26 @@ export class CommitRule implements Property {
         entryEpoch: position.epoch,
       });
     }
-    this.#quorum(member, position, "acknowledged by", (id) => this.#reportedDurable(id, position));
-    const { diskTruth } = this;
-    if (diskTruth !== null) this.#quorum(member, position, "on the disks of", (id) => diskTruth(id, position));
+    this.#checkQuorum(member, position, "acknowledged by", (id) => this.#reportedDurable(id, position));
+    const { diskProbe } = this;
+    if (diskProbe !== null) this.#checkQuorum(member, position, "on the disks of", (id) => diskProbe(id, position));
   }
 
   /** The leader counts, then appends: a change of membership with the same input is not in force for the count. */
-  #quorum(leader: ObservedMember, { index, epoch }: Position, is: string, holds: (id: MemberId) => boolean): void {
+  #checkQuorum(
+    leader: ObservedMember,
+    { index, epoch }: Position,
+    relation: string,
+    holds: (id: MemberId) => boolean,
+  ): void {
     const { before, now, options } = leader;
-    if (suffices(before.membership, options, holds) || suffices(now.membership, options, holds)) return;
+    if (isCommitQuorum(before.membership, options, holds) || isCommitQuorum(now.membership, options, holds)) return;
     const holders = voters(before.membership).filter(holds);
-    const who = holders.length === 0 ? "nobody" : holders.map((id) => id.toString(16)).join(",");
+    const holderList = holders.length === 0 ? "nobody" : holders.map((id) => id.toString(16)).join(",");
     violated(
       this,
       leader,
-      `commits entry ${index} of epoch ${epoch}, which is ${is} ${who}: no quorum of ${describeMembership(before.membership)}`,
+      `commits entry ${index} of epoch ${epoch}, which is ${relation} ${holderList}: no quorum of ${describeMembership(before.membership)}`,
       { index, entryEpoch: epoch, holders },
     );
   }
@@ -71,9 +76,9 @@ export class CommitRule implements Property {
   #reportedDurable(id: MemberId, { index, epoch }: Position): boolean {
     const member = this.#group.members.get(id);
     if (member === undefined) return false;
-    if (member.snapshot.index >= index || member.durable.holds(index, epoch)) return true;
+    if (member.snapshot.index >= index || member.durable.contains(index, epoch)) return true;
     // It had it when it said so; a fault has taken it since.
-    return member.lostLogs.some((log) => log.holds(index, epoch));
+    return member.lostLogs.some((log) => log.contains(index, epoch));
   }
 }
 

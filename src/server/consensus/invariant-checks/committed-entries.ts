@@ -30,15 +30,15 @@ export class CommittedEntries implements Property {
           },
         );
       }
-      this.#dropped(member, truncateFrom);
+      this.#checkDropped(member, truncateFrom);
     }
     if (snapshot !== null && member.written.epochAt(snapshot.index) !== snapshot.epoch) {
-      this.#dropped(member, snapshot.index + 1);
+      this.#checkDropped(member, snapshot.index + 1);
     }
   }
 
   /** By log matching, if any entry from `index` on is the committed one, the first is. */
-  #dropped(member: ObservedMember, index: number): void {
+  #checkDropped(member: ObservedMember, index: number): void {
     const epoch = member.written.epochAt(index);
     if (epoch === null || index <= member.written.base.index) return;
     if (this.#group.committed.epochAt(index) !== epoch) return;

@@ -30,8 +30,8 @@ export class CommittedLog {
   /** The membership in force once everything up to `index` is committed, or null where none is known. */
   membershipAt(index: number): Membership | null {
     for (let i = this.#memberships.length - 1; i >= 0; i--) {
-      const step = this.#memberships[i];
-      if (step !== undefined && step.index <= index) return step.membership;
+      const record = this.#memberships[i];
+      if (record !== undefined && record.index <= index) return record.membership;
     }
     return null;
   }
@@ -44,7 +44,7 @@ export class CommittedLog {
   }
 
   /** The group begins with a saved state. */
-  found(snapshot: SnapshotMeta): void {
+  bootstrap(snapshot: SnapshotMeta): void {
     this.#base = snapshot.index;
     this.#baseEpoch = snapshot.epoch;
     this.#memberships.push({ index: snapshot.index, membership: snapshot.membership });

@@ -37,12 +37,12 @@ export class DiskLog {
   }
 
   /** Whether the entry, or a snapshot that stands for it, is here. */
-  holds(index: number, epoch: number): boolean {
+  contains(index: number, epoch: number): boolean {
     return index <= this.#base.index || this.epochAt(index) === epoch;
   }
 
   write({ snapshot, truncateFrom, entries }: Write): void {
-    if (snapshot !== null && !this.cover(snapshot)) {
+    if (snapshot !== null && !this.compact(snapshot)) {
       this.#base = { index: snapshot.index, epoch: snapshot.epoch };
       this.#epochs = [];
     }
@@ -52,7 +52,7 @@ export class DiskLog {
   }
 
   /** A snapshot stands for everything up to its position from now on. False: the log does not hold that position. */
-  cover(position: Position): boolean {
+  compact(position: Position): boolean {
     if (position.index <= this.#base.index) return true;
     if (this.epochAt(position.index) !== position.epoch) return false;
     this.#epochs.splice(0, position.index - this.#base.index);
@@ -61,7 +61,7 @@ export class DiskLog {
   }
 
   /** Whether a start behind a snapshot at `base` that finds this log would find these entries. */
-  startsWith(base: Position, entries: readonly Entry[]): boolean {
+  recoversAs(base: Position, entries: readonly Entry[]): boolean {
     if (base.index < this.#base.index) return false;
     const epoch = this.epochAt(base.index);
     // A snapshot is ahead of the log, or the log is of a branch that was never committed: the snapshot is all there is.

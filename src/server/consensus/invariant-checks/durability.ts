@@ -15,8 +15,8 @@ export class Durability implements Property {
     "Raft figure 2 (persistent state); etcd#14140, #14143; docs/internals/consensus.md, persist before send";
 
   starting(member: ObservedMember, start: EngineStart): void {
-    if (member.life === 0 || member.loss === "hidden" || start.untrusted) return;
-    if (member.loss === "shows") return this.#admitsLoss(member, start);
+    if (member.incarnation === 0 || member.loss === "hidden" || start.untrusted) return;
+    if (member.loss === "shows") return this.#checkNothingMissing(member, start);
     const base = start.snapshot ?? { index: 0, epoch: 0 };
     if (base.index < member.snapshot.index) {
       violated(this, member, `starts from a snapshot at ${base.index}, one at ${member.snapshot.index} was durable`, {
@@ -26,24 +26,24 @@ export class Durability implements Property {
     }
     const log = member.durable.copy();
     let state = member.durableState;
-    for (const write of [null, ...member.underway]) {
+    for (const write of [null, ...member.inflight]) {
       if (write !== null) {
         log.write(write);
         state = write.state ?? state;
       }
-      if (log.startsWith(base, start.entries) && sameBytes(state, start.state)) return;
+      if (log.recoversAs(base, start.entries) && sameBytes(state, start.state)) return;
     }
     const last = start.entries.at(-1)?.index ?? base.index;
     return violated(
       this,
       member,
       `starts with a log up to ${last}, which no prefix of its writes leaves: ${member.durable.last} was durable, ` +
-        `${member.underway.length} writes were under way`,
+        `${member.inflight.length} writes were under way`,
       {
         found: last,
         durable: member.durable.last,
         durableWrite: member.durableWrite,
-        underway: member.underway.map(({ number }) => number),
+        inflight: member.inflight.map(({ number }) => number),
         stateFound: start.state,
         stateDurable: member.durableState,
       },
@@ -51,12 +51,12 @@ export class Durability implements Property {
   }
 
   /** What is believed may be older in form (an older snapshot, more of the log), but must reach as far. */
-  #admitsLoss(member: ObservedMember, start: EngineStart): void {
+  #checkNothingMissing(member: ObservedMember, start: EngineStart): void {
     const log = member.durable.copy();
-    if (reaches(start, log)) return;
-    for (const write of member.underway) {
+    if (containsLastEntry(start, log)) return;
+    for (const write of member.inflight) {
       log.write(write);
-      if (reaches(start, log)) return;
+      if (containsLastEntry(start, log)) return;
     }
     const last = start.entries.at(-1)?.index ?? start.snapshot?.index ?? 0;
     violated(
@@ -72,7 +72,7 @@ export class Durability implements Property {
 }
 
 /** Whether a start finds the last entry of a log, or a snapshot that stands for it. */
-function reaches({ snapshot, entries }: EngineStart, log: DiskLog): boolean {
+function containsLastEntry({ snapshot, entries }: EngineStart, log: DiskLog): boolean {
   const base = snapshot?.index ?? 0;
   return log.last <= base || entries[log.last - base - 1]?.epoch === log.epochAt(log.last);
 }

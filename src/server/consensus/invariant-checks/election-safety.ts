@@ -6,21 +6,21 @@ import { type Property, violated } from "./property.ts";
 export class ElectionSafety implements Property {
   readonly name = "election safety";
   readonly source = "Raft figure 3; raft.tla ElectionSafety, MoreThanOneLeader";
-  readonly #leaders = new Map<number, { readonly id: MemberId; readonly life: number }>();
+  readonly #leaders = new Map<number, { readonly id: MemberId; readonly incarnation: number }>();
 
   stepped(member: ObservedMember): void {
-    const { now, id, life } = member;
+    const { now, id, incarnation } = member;
     if (now.role !== "leader" || member.staysLeader) return;
     const known = this.#leaders.get(now.epoch);
     if (known === undefined) {
-      this.#leaders.set(now.epoch, { id, life });
+      this.#leaders.set(now.epoch, { id, incarnation });
     } else if (known.id !== id) {
       violated(this, member, `leads epoch ${now.epoch}, which member ${known.id.toString(16)} has led`, {
         other: known.id,
       });
-    } else if (known.life !== life) {
-      violated(this, member, `leads epoch ${now.epoch} again, which it led in life ${known.life}`, {
-        earlierLife: known.life,
+    } else if (known.incarnation !== incarnation) {
+      violated(this, member, `leads epoch ${now.epoch} again, which it led in life ${known.incarnation}`, {
+        earlierIncarnation: known.incarnation,
       });
     }
   }

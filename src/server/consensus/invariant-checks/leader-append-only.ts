@@ -22,8 +22,8 @@ export class LeaderAppendOnly implements Property {
     if (write === null || member.ledEpoch === 0 || !member.leads(member.ledEpoch)) return;
     const { truncateFrom, snapshot } = write;
     if (truncateFrom === null && snapshot === null) return;
-    const what =
+    const description =
       truncateFrom === null ? "starts its log anew behind a snapshot" : `drops entries from ${truncateFrom} on`;
-    violated(this, member, `leads epoch ${member.ledEpoch} and ${what}`, { truncateFrom, snapshot });
+    violated(this, member, `leads epoch ${member.ledEpoch} and ${description}`, { truncateFrom, snapshot });
   }
 }

@@ -5,7 +5,7 @@
  * that holds the last such entry holds all before it.
  */
 import type { ObservedMember } from "./observed-member.ts";
-import { type Advance, type ObservedGroup, type Property, violated } from "./property.ts";
+import { type CommitAdvance, type ObservedGroup, type Property, violated } from "./property.ts";
 
 export class LeaderCompleteness implements Property {
   readonly name = "leader completeness";
@@ -21,21 +21,26 @@ export class LeaderCompleteness implements Property {
     if (now.role !== "leader" || member.staysLeader) return;
     const { committed } = this.#group;
     const index = committed.lastBefore(now.epoch);
-    if (index > 0) this.#holds(member, index, committed.epochAt(index));
+    if (index > 0) this.#checkContains(member, index, committed.epochAt(index));
   }
 
   /** An entry committed in an old epoch, late: those who lead later ones have it all the same. */
-  advanced(member: ObservedMember, { to, news }: Advance): void {
-    if (news > to) return;
+  advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
+    if (firstNew > to) return;
     const epoch = member.engine.entryAt(to)?.epoch ?? null;
     for (const other of this.#group.members.values()) {
-      if (other.life > 0 && other.now.role === "leader" && other.now.epoch > member.before.epoch && other !== member) {
-        this.#holds(other, to, epoch);
+      if (
+        other.incarnation > 0 &&
+        other.now.role === "leader" &&
+        other.now.epoch > member.before.epoch &&
+        other !== member
+      ) {
+        this.#checkContains(other, to, epoch);
       }
     }
   }
 
-  #holds(leader: ObservedMember, index: number, epoch: number | null): void {
+  #checkContains(leader: ObservedMember, index: number, epoch: number | null): void {
     const { now, engine } = leader;
     if (index < now.firstIndex) return;
     const own = engine.entryAt(index)?.epoch ?? null;

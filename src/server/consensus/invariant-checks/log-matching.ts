@@ -9,19 +9,19 @@ import { fingerprint } from "./fingerprint.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
-interface Seen {
+interface EntryRecord {
   readonly epoch: number;
   readonly previousEpoch: number;
   readonly fingerprint: number;
   /** Of another epoch at the same index. */
-  readonly other: Seen | null;
+  readonly other: EntryRecord | null;
 }
 
 export class LogMatching implements Property {
   readonly name = "log matching";
   readonly source = "Raft figure 3; raft.tla LogMatching";
   /** By index. */
-  readonly #seen: (Seen | undefined)[] = [];
+  readonly #seen: (EntryRecord | undefined)[] = [];
 
   drained(member: ObservedMember, { write }: Effects): void {
     if (write === null) return;
@@ -35,16 +35,16 @@ export class LogMatching implements Property {
       violated(this, member, `writes entry ${first.index} behind ${kept}`, { write: write.number });
     }
     for (const entry of entries) {
-      if (previous !== null) this.#look(member, entry.index, { ...seen(entry, previous), other: null });
+      if (previous !== null) this.#check(member, entry.index, { ...toRecord(entry, previous), other: null });
       previous = entry.epoch;
     }
 
-    function seen(entry: (typeof entries)[number], previousEpoch: number): Omit<Seen, "other"> {
+    function toRecord(entry: (typeof entries)[number], previousEpoch: number): Omit<EntryRecord, "other"> {
       return { epoch: entry.epoch, previousEpoch, fingerprint: fingerprint(entry) };
     }
   }
 
-  #look(member: ObservedMember, index: number, entry: Seen): void {
+  #check(member: ObservedMember, index: number, entry: EntryRecord): void {
     let known = this.#seen[index] ?? null;
     while (known !== null && known.epoch !== entry.epoch) known = known.other;
     if (known === null) {
@@ -53,8 +53,8 @@ export class LogMatching implements Property {
       violated(this, member, `writes another entry ${index} of epoch ${entry.epoch} than there was`, {
         index,
         entryEpoch: entry.epoch,
-        behindEpoch: entry.previousEpoch,
-        knownBehindEpoch: known.previousEpoch,
+        previousEpoch: entry.previousEpoch,
+        knownPreviousEpoch: known.previousEpoch,
       });
     }
   }

@@ -1,17 +1,17 @@
 /** A member's epoch never goes back: not in a life, not on its disk, and a life begins where the disk stands at least. */
 import type { Effects, EngineStart } from "../engine.ts";
-import type { EnginePeek } from "../inspect.ts";
+import type { EngineInspector } from "../inspect.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
-export class EpochsGrow implements Property {
+export class MonotonicEpoch implements Property {
   readonly name = "epochs only grow";
   readonly source = "Raft §5.1; CCF MonotonicTermProp";
-  readonly #peek: EnginePeek;
+  readonly #inspector: EngineInspector;
   readonly #written = new Map<ObservedMember, number>();
 
-  constructor(peek: EnginePeek) {
-    this.#peek = peek;
+  constructor(inspector: EngineInspector) {
+    this.#inspector = inspector;
   }
 
   started(member: ObservedMember, { state }: EngineStart): void {
@@ -36,6 +36,6 @@ export class EpochsGrow implements Property {
   }
 
   #epochOf(state: Uint8Array | null): number {
-    return state === null ? 0 : (this.#peek.state(state)?.epoch ?? 0);
+    return state === null ? 0 : (this.#inspector.state(state)?.epoch ?? 0);
   }
 }

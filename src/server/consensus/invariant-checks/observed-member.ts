@@ -11,12 +11,12 @@ import type {
   SnapshotMeta,
   Write,
 } from "../engine.ts";
-import type { EnginePeek, PeekedState } from "../inspect.ts";
+import type { EngineInspector, InspectedState } from "../inspect.ts";
 import { emptyMembership, type Membership } from "../membership.ts";
 import { DiskLog } from "./disk-log.ts";
 
 /** An engine's status, as far as properties look at it. */
-export class View {
+export class StatusView {
   role: Role = "follower";
   epoch = 0;
   commit = 0;
@@ -24,7 +24,7 @@ export class View {
   lastIndex = 0;
   membership: Membership = emptyMembership;
 
-  look(engine: Engine): void {
+  capture(engine: Engine): void {
     const { status } = engine;
     this.role = status.role;
     this.epoch = status.epoch;
@@ -35,13 +35,13 @@ export class View {
   }
 }
 
-const start0: Position = { index: 0, epoch: 0 };
+const logStart: Position = { index: 0, epoch: 0 };
 
 export class ObservedMember {
   readonly id: MemberId;
-  readonly #peek: EnginePeek;
+  readonly #inspector: EngineInspector;
   /** 0: never started. */
-  life = 0;
+  incarnation = 0;
   #engine: Engine | null = null;
   #options: EngineOptions | null = null;
   /** Its own clock at the newest input, ms. */
@@ -52,24 +52,24 @@ export class ObservedMember {
    */
   awakeMs = 0;
   /** The status before and after the newest input. */
-  before: View = new View();
-  now: View = new View();
+  before: StatusView = new StatusView();
+  now: StatusView = new StatusView();
 
   /** The log with all writes the engine has asked for, and with those that are durable. */
-  written: DiskLog = new DiskLog(start0, []);
-  durable: DiskLog = new DiskLog(start0, []);
+  written: DiskLog = new DiskLog(logStart, []);
+  durable: DiskLog = new DiskLog(logStart, []);
   /** Durable logs of earlier lives that a fault took away. */
   readonly lostLogs: DiskLog[] = [];
   /** The durable log before entries of it were dropped, for each time that this happened in the durable epoch. */
   readonly formerLogs: DiskLog[] = [];
   /** Asked for, not durable yet; oldest first. */
-  underway: Write[] = [];
+  inflight: Write[] = [];
   /** Number of the last durable write of this life. */
   durableWrite = 0;
   /** The engine's own state on disk. */
   durableState: Uint8Array | null = null;
   /** The newest snapshot known to be on disk. */
-  snapshot: Position = start0;
+  snapshot: Position = logStart;
   /** The highest epoch that ever was in the durable state, and the votes by epoch. */
   durableEpoch = 0;
   readonly durableVotes: Map<number, MemberId> = new Map();
@@ -81,15 +81,15 @@ export class ObservedMember {
   loss: "none" | "shows" | "hidden" = "none";
 
   /** The highest index given out as committed in this life, or covered by the snapshot it started from or installed. */
-  givenOut = 0;
+  emitted = 0;
   /** The commit index that it knew in this life when its effects were last taken. */
   knownCommit = 0;
   /** The epoch it led when its effects were last taken; 0: it did not lead. */
   ledEpoch = 0;
 
-  constructor(id: MemberId, peek: EnginePeek) {
+  constructor(id: MemberId, inspector: EngineInspector) {
     this.id = id;
-    this.#peek = peek;
+    this.#inspector = inspector;
   }
 
   get engine(): Engine {
@@ -115,31 +115,31 @@ export class ObservedMember {
   }
 
   /** A life begins with what the disk had: that is durable from now on. */
-  start(life: number, start: EngineStart, engine: Engine, options: EngineOptions): void {
+  start(incarnation: number, start: EngineStart, engine: Engine, options: EngineOptions): void {
     if (this.loss !== "none" || start.untrusted) {
       this.lostLogs.push(this.durable, new DiskLog(this.snapshot, []));
-      this.snapshot = start0;
+      this.snapshot = logStart;
     }
     // A write that was under way may have reached the disk, and dropped what was there when it was spoken of.
-    if (this.underway.some(({ truncateFrom, snapshot }) => truncateFrom !== null || snapshot !== null)) {
+    if (this.inflight.some(({ truncateFrom, snapshot }) => truncateFrom !== null || snapshot !== null)) {
       this.formerLogs.push(this.durable);
     }
-    const base = start.snapshot ?? start0;
-    this.life = life;
+    const base = start.snapshot ?? logStart;
+    this.incarnation = incarnation;
     this.#engine = engine;
     this.#options = options;
     this.#clockMs = Number.POSITIVE_INFINITY;
     this.awakeMs = 0;
-    this.now.look(engine);
-    this.before.look(engine);
+    this.now.capture(engine);
+    this.before.capture(engine);
     this.written = DiskLog.of(base, start.entries);
     this.durable = this.written.copy();
-    this.underway = [];
+    this.inflight = [];
     this.durableWrite = 0;
     this.snapshotted(base);
-    this.#stateIsDurable(start.state);
+    this.#setDurableState(start.state);
     this.loss = "none";
-    this.givenOut = base.index;
+    this.emitted = base.index;
     this.knownCommit = this.now.commit;
     this.ledEpoch = 0;
   }
@@ -154,42 +154,42 @@ export class ObservedMember {
     const { before } = this;
     this.before = this.now;
     this.now = before;
-    this.now.look(this.engine);
+    this.now.capture(this.engine);
   }
 
   /** Its owner took its effects. */
   drain({ write, installSnapshot, committed }: Effects): void {
     if (write !== null) {
       this.written.write(write);
-      this.underway.push(write);
+      this.inflight.push(write);
     }
-    this.givenOut = Math.max(this.givenOut, installSnapshot?.index ?? 0, committed.at(-1)?.index ?? 0);
+    this.emitted = Math.max(this.emitted, installSnapshot?.index ?? 0, committed.at(-1)?.index ?? 0);
     this.knownCommit = this.now.commit;
     this.ledEpoch = this.now.role === "leader" ? this.now.epoch : 0;
   }
 
   #completed(number: number): void {
     let done = 0;
-    for (const write of this.underway) {
+    for (const write of this.inflight) {
       if (write.number > number) break;
       const former = write.truncateFrom !== null || write.snapshot !== null ? this.durable.copy() : null;
       this.durable.write(write);
-      if (write.state !== null) this.#stateIsDurable(write.state);
+      if (write.state !== null) this.#setDurableState(write.state);
       // Also where the same write began the epoch: a candidate that is outvoted at once has said what it held before.
       if (former !== null) this.formerLogs.push(former);
       done++;
     }
-    this.underway.splice(0, done);
+    this.inflight.splice(0, done);
     this.durableWrite = Math.max(this.durableWrite, number);
   }
 
-  #stateIsDurable(bytes: Uint8Array | null): void {
+  #setDurableState(bytes: Uint8Array | null): void {
     this.durableState = bytes;
-    const state = bytes === null ? null : this.#peek.state(bytes);
-    if (state !== null) this.#remember(state);
+    const state = bytes === null ? null : this.#inspector.state(bytes);
+    if (state !== null) this.#recordHardState(state);
   }
 
-  #remember({ epoch, vote, promiseMs }: PeekedState): void {
+  #recordHardState({ epoch, vote, promiseMs }: InspectedState): void {
     if (epoch > this.durableEpoch) this.formerLogs.length = 0;
     this.durableEpoch = Math.max(this.durableEpoch, epoch);
     if (vote !== 0n && !this.durableVotes.has(epoch)) this.durableVotes.set(epoch, vote);
@@ -200,8 +200,8 @@ export class ObservedMember {
   snapshotted(position: Position): void {
     if (position.index <= this.snapshot.index) return;
     this.snapshot = { index: position.index, epoch: position.epoch };
-    this.written.cover(position);
-    this.durable.cover(position);
+    this.written.compact(position);
+    this.durable.compact(position);
   }
 
   /** On disk, but the log need not lead there yet: a start would begin behind it. */

@@ -1,6 +1,6 @@
 /** A member votes for one candidate in an epoch, whatever life it is in. */
 import type { MemberId } from "../../../environment.ts";
-import type { PeekedMessage } from "../inspect.ts";
+import type { InspectedMessage } from "../inspect.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
@@ -9,7 +9,7 @@ export class OneVote implements Property {
   readonly source = "Raft §5.2; raft.tla VotesGrantedInv (in CCF's)";
   readonly #votes = new Map<ObservedMember, Map<number, MemberId>>();
 
-  said(sender: ObservedMember, to: MemberId, { vote, epoch }: PeekedMessage): void {
+  messageSeen(sender: ObservedMember, to: MemberId, { vote, epoch }: InspectedMessage): void {
     if (vote === null) return;
     const candidate = vote === "receiver" ? to : sender.id;
     const votes = this.#votes.get(sender) ?? new Map<number, MemberId>();

@@ -4,30 +4,32 @@
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Outbound } from "../engine.ts";
-import type { PeekedMessage } from "../inspect.ts";
+import type { InspectedMessage } from "../inspect.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "./property.ts";
 
-export class DurableBeforeSaid implements Property {
+export class PersistBeforeSend implements Property {
   readonly name = "durable before said";
   readonly source =
     "Raft figure 2 (persistent state); etcd-io/raft send(); openraft io_ordering; NodeDB-Lab/nodedb#161";
   readonly #group: ObservedGroup;
   /** Messages that wait for a write, by their pieces. */
-  readonly #waiting = new WeakMap<readonly Uint8Array[], { readonly life: number; readonly after: number }>();
+  readonly #waiting = new WeakMap<readonly Uint8Array[], { readonly incarnation: number; readonly after: number }>();
 
   constructor(group: ObservedGroup) {
     this.#group = group;
   }
 
   drained(member: ObservedMember, { messages }: Effects): void {
-    const { life, durableWrite } = member;
-    for (const { pieces, after } of messages) if (after > durableWrite) this.#waiting.set(pieces, { life, after });
+    const { incarnation, durableWrite } = member;
+    for (const { pieces, after } of messages)
+      if (after > durableWrite) this.#waiting.set(pieces, { incarnation, after });
   }
 
-  left(sender: ObservedMember, { to, pieces }: Pick<Outbound, "to" | "pieces">): void {
+  sent(sender: ObservedMember, { to, pieces }: Pick<Outbound, "to" | "pieces">): void {
     const waiting = this.#waiting.get(pieces);
-    if (waiting === undefined || (waiting.life === sender.life && waiting.after <= sender.durableWrite)) return;
+    if (waiting === undefined || (waiting.incarnation === sender.incarnation && waiting.after <= sender.durableWrite))
+      return;
     violated(
       this,
       sender,
@@ -36,12 +38,12 @@ export class DurableBeforeSaid implements Property {
         to,
         after: waiting.after,
         durable: sender.durableWrite,
-        messageLife: waiting.life,
+        messageIncarnation: waiting.incarnation,
       },
     );
   }
 
-  said(sender: ObservedMember, to: MemberId, message: PeekedMessage): void {
+  messageSeen(sender: ObservedMember, to: MemberId, message: InspectedMessage): void {
     const { type, epoch, vote, holds, promiseMs } = message;
     if (promiseMs > sender.durablePromiseMs) {
       const known = `its disk remembers ${sender.durablePromiseMs} ms`;
@@ -79,19 +81,19 @@ export class DurableBeforeSaid implements Property {
     }
   }
 
-  #isDurable(sender: ObservedMember, { epoch, holds, holdsEpoch }: PeekedMessage): boolean {
+  #isDurable(sender: ObservedMember, { epoch, holds, holdsEpoch }: InspectedMessage): boolean {
     if (sender.snapshot.index >= holds) return true;
-    const wanted = holdsEpoch ?? this.#inLeadersLog(epoch, holds);
+    const wanted = holdsEpoch ?? this.#epochInLeaderLog(epoch, holds);
     // Who stands with a log may have to give it up again before the question leaves: it was there.
     return [sender.durable, ...sender.formerLogs, ...sender.lostLogs].some(
-      (log) => log.last >= holds && (wanted === null || log.holds(holds, wanted)),
+      (log) => log.last >= holds && (wanted === null || log.contains(holds, wanted)),
     );
   }
 
   /** The epoch of an entry in the log of who leads this epoch, if that is still known. */
-  #inLeadersLog(epoch: number, index: number): number | null {
+  #epochInLeaderLog(epoch: number, index: number): number | null {
     for (const member of this.#group.members.values()) {
-      if (member.life > 0 && member.leads(epoch)) return member.written.epochAt(index);
+      if (member.incarnation > 0 && member.leads(epoch)) return member.written.epochAt(index);
     }
     return null;
   }

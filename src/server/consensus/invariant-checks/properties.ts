@@ -12,10 +12,10 @@
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Engine, EngineOptions, EngineStart, Input, Outbound, Status } from "../engine.ts";
 import type { EngineKind } from "../engines.ts";
-import type { EnginePeek } from "../inspect.ts";
+import type { EngineInspector } from "../inspect.ts";
 import type { EngineObserver } from "../observed-engine.ts";
 import { propertiesOf } from "./by-engine.ts";
-import { CommitRule, type DiskTruth } from "./commit-rule.ts";
+import { CommitRule, type DiskProbe } from "./commit-rule.ts";
 import { CommittedLog } from "./committed-log.ts";
 import { ObservedMember } from "./observed-member.ts";
 import type { ObservedGroup, Property } from "./property.ts";
@@ -29,27 +29,27 @@ export class Properties implements EngineObserver, ObservedGroup {
   readonly all: readonly Property[];
   /** The one that was seen. */
   violation: SafetyViolation | null = null;
-  readonly #peek: EnginePeek;
+  readonly #inspector: EngineInspector;
   readonly #commitRule: CommitRule | null;
   readonly #forged = new WeakSet<Uint8Array>();
   #latest: ObservedMember | null = null;
   readonly #on: { readonly [hook in Hook]: readonly Property[] };
 
   /** @param kind the protocol: which properties are its own, and how to look into its messages and states. */
-  constructor(kind: Pick<EngineKind, "name" | "peek">) {
-    this.#peek = kind.peek;
-    this.all = propertiesOf(kind.name, this, kind.peek);
+  constructor(kind: Pick<EngineKind, "name" | "inspector">) {
+    this.#inspector = kind.inspector;
+    this.all = propertiesOf(kind.name, this, kind.inspector);
     this.#commitRule = this.all.find((property) => property instanceof CommitRule) ?? null;
-    const having = (hook: Hook): Property[] => this.all.filter((property) => property[hook] !== undefined);
+    const withHook = (hook: Hook): Property[] => this.all.filter((property) => property[hook] !== undefined);
     this.#on = {
-      starting: having("starting"),
-      started: having("started"),
-      stepped: having("stepped"),
-      advanced: having("advanced"),
-      drained: having("drained"),
-      said: having("said"),
-      left: having("left"),
-      applied: having("applied"),
+      starting: withHook("starting"),
+      started: withHook("started"),
+      stepped: withHook("stepped"),
+      advanced: withHook("advanced"),
+      drained: withHook("drained"),
+      messageSeen: withHook("said"),
+      left: withHook("left"),
+      applied: withHook("applied"),
     };
   }
 
@@ -57,29 +57,29 @@ export class Properties implements EngineObserver, ObservedGroup {
    * What disks really hold, for the commit rule, which otherwise goes by what they reported. Give null while disks lose
    * what they had synced: a quorum that held an entry when it was counted may not hold it now.
    */
-  set diskTruth(truth: DiskTruth | null) {
-    if (this.#commitRule !== null) this.#commitRule.diskTruth = truth;
+  set diskProbe(probe: DiskProbe | null) {
+    if (this.#commitRule !== null) this.#commitRule.diskProbe = probe;
   }
 
-  started(id: MemberId, life: number, start: EngineStart, engine: Engine, options: EngineOptions): void {
+  started(id: MemberId, incarnation: number, start: EngineStart, engine: Engine, options: EngineOptions): void {
     if (this.violation !== null) return;
     try {
-      const member = this.members.get(id) ?? new ObservedMember(id, this.#peek);
+      const member = this.members.get(id) ?? new ObservedMember(id, this.#inspector);
       this.members.set(id, member);
       for (const property of this.#on.starting) property.starting?.(member, start);
-      member.start(life, start, engine, options);
-      if (this.committed.last === 0) this.#found(member, start);
+      member.start(incarnation, start, engine, options);
+      if (this.committed.last === 0) this.#bootstrap(member, start);
       for (const property of this.#on.started) property.started?.(member, start);
     } catch (error) {
       this.#failed(error);
     }
   }
 
-  stepped(id: MemberId, life: number, input: Input, now: number): void {
+  stepped(id: MemberId, incarnation: number, input: Input, now: number): void {
     if (this.violation !== null) return;
     try {
-      const member = this.#living(id, life);
-      if (input.type === "message") this.#heard(id, input.from, input.bytes);
+      const member = this.#currentIncarnation(id, incarnation);
+      if (input.type === "message") this.#checkReceived(id, input.from, input.bytes);
       member.step(input, now);
       if (member.now.role === "leader" && member.now.epoch > this.latestLeaderEpoch) {
         this.latestLeaderEpoch = member.now.epoch;
@@ -91,10 +91,10 @@ export class Properties implements EngineObserver, ObservedGroup {
     }
   }
 
-  drained(id: MemberId, life: number, effects: Effects, _status: Status): void {
+  drained(id: MemberId, incarnation: number, effects: Effects, _status: Status): void {
     if (this.violation !== null) return;
     try {
-      const member = this.#living(id, life);
+      const member = this.#currentIncarnation(id, incarnation);
       for (const property of this.#on.drained) property.drained?.(member, effects);
       member.drain(effects);
     } catch (error) {
@@ -113,8 +113,8 @@ export class Properties implements EngineObserver, ObservedGroup {
       const sender = this.#member(id);
       const [head] = message.pieces;
       if (sender === undefined || head === undefined) return;
-      for (const property of this.#on.left) property.left?.(sender, message);
-      this.#said(sender, message.to, head);
+      for (const property of this.#on.left) property.sent?.(sender, message);
+      this.#checkMessage(sender, message.to, head);
     } catch (error) {
       this.#failed(error);
     }
@@ -139,9 +139,9 @@ export class Properties implements EngineObserver, ObservedGroup {
    * A fault has taken data from a member's disk that was durable: its next start may find less. What it said before
    * stays said, and the group's properties go on to hold. `shows`: whoever reads what is left can tell.
    */
-  lost(id: MemberId, shows = false): void {
+  lost(id: MemberId, detectable = false): void {
     const member = this.members.get(id);
-    if (member !== undefined) member.loss = shows && member.loss !== "hidden" ? "shows" : "hidden";
+    if (member !== undefined) member.loss = detectable && member.loss !== "hidden" ? "shows" : "hidden";
   }
 
   /** These bytes, fed to an engine as a peer's message, are no engine's: whoever they name has not said it. */
@@ -164,18 +164,20 @@ export class Properties implements EngineObserver, ObservedGroup {
     return member;
   }
 
-  #living(id: MemberId, life: number): ObservedMember {
+  #currentIncarnation(id: MemberId, incarnation: number): ObservedMember {
     const member = this.#member(id);
-    if (member === undefined || member.life !== life) {
-      throw new Error(`life ${life} of member ${id.toString(16)} goes on after life ${member?.life ?? 0} began`);
+    if (member === undefined || member.incarnation !== incarnation) {
+      throw new Error(
+        `life ${incarnation} of member ${id.toString(16)} goes on after life ${member?.incarnation ?? 0} began`,
+      );
     }
     return member;
   }
 
   /** The first start of all: what its disk was given as committed was committed by whoever founded the group. */
-  #found(member: ObservedMember, { snapshot }: EngineStart): void {
-    if (snapshot !== null) this.committed.found(snapshot);
-    this.#take(member, member.now.commit);
+  #bootstrap(member: ObservedMember, { snapshot }: EngineStart): void {
+    if (snapshot !== null) this.committed.bootstrap(snapshot);
+    this.#recordCommitted(member, member.now.commit);
   }
 
   #advance(member: ObservedMember): void {
@@ -183,12 +185,12 @@ export class Properties implements EngineObserver, ObservedGroup {
     // What a snapshot brought is not in the log; it has a property of its own.
     const to = now.commit < now.firstIndex ? 0 : now.commit;
     if (to === 0) return;
-    const advance = { from: before.commit + 1, to, news: Math.max(before.commit, this.committed.last) + 1 };
+    const advance = { from: before.commit + 1, to, firstNew: Math.max(before.commit, this.committed.last) + 1 };
     for (const property of this.#on.advanced) property.advanced?.(member, advance);
-    this.#take(member, to);
+    this.#recordCommitted(member, to);
   }
 
-  #take(member: ObservedMember, to: number): void {
+  #recordCommitted(member: ObservedMember, to: number): void {
     for (let index = this.committed.last + 1; index <= to; index++) {
       const entry = member.engine.entryAt(index);
       if (entry === null) throw new Error(`entry ${index} was committed and is not in memory`);
@@ -196,15 +198,15 @@ export class Properties implements EngineObserver, ObservedGroup {
     }
   }
 
-  #heard(to: MemberId, from: MemberId, bytes: Uint8Array): void {
+  #checkReceived(to: MemberId, from: MemberId, bytes: Uint8Array): void {
     const sender = this.members.get(from);
-    if (sender !== undefined && !this.#forged.has(bytes)) this.#said(sender, to, bytes);
+    if (sender !== undefined && !this.#forged.has(bytes)) this.#checkMessage(sender, to, bytes);
   }
 
-  #said(sender: ObservedMember, to: MemberId, head: Uint8Array): void {
-    const message = this.#peek.message(head);
+  #checkMessage(sender: ObservedMember, to: MemberId, head: Uint8Array): void {
+    const message = this.#inspector.message(head);
     if (message === null) return;
-    for (const property of this.#on.said) property.said?.(sender, to, message);
+    for (const property of this.#on.said) property.messageSeen?.(sender, to, message);
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, EngineStart, Input, Outbound } from "../engine.ts";
-import type { PeekedMessage } from "../inspect.ts";
+import type { InspectedMessage } from "../inspect.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { SafetyViolation } from "./violation.ts";
@@ -18,11 +18,11 @@ export interface ObservedGroup {
 }
 
 /** Commit indexes that a member passed with one input. */
-export interface Advance {
+export interface CommitAdvance {
   readonly from: number;
   readonly to: number;
   /** The first of them that nobody had committed before; above `to`: all were known. */
-  readonly news: number;
+  readonly firstNew: number;
 }
 
 export interface Property {
@@ -35,13 +35,13 @@ export interface Property {
   /** After each input, and after `advanced`; `member.before` and `member.now` say what it did. */
   stepped?(member: ObservedMember, input: Input): void;
   /** An input moved the commit index, and the committed entries are not in the accounts yet. */
-  advanced?(member: ObservedMember, advance: Advance): void;
+  advanced?(member: ObservedMember, advance: CommitAdvance): void;
   /** The owner got effects, which the accounts have not taken up yet. */
   drained?(member: ObservedMember, effects: Effects): void;
   /** A message left for a peer, or (again) arrived there. */
-  said?(sender: ObservedMember, to: MemberId, message: PeekedMessage): void;
+  messageSeen?(sender: ObservedMember, to: MemberId, message: InspectedMessage): void;
   /** The owner handed a message to its transport. */
-  left?(sender: ObservedMember, message: Pick<Outbound, "to" | "pieces">): void;
+  sent?(sender: ObservedMember, message: Pick<Outbound, "to" | "pieces">): void;
   /** The state machine has applied everything up to an index. */
   applied?(member: ObservedMember, index: number, fingerprint: number | string): void;
 }
@@ -50,12 +50,12 @@ export interface Property {
 export function violated(
   property: Property,
   member: ObservedMember,
-  what: string,
+  description: string,
   facts: Readonly<Record<string, unknown>> = {},
 ): never {
-  throw new SafetyViolation(property.name, `member ${member.id.toString(16)} ${what}`, {
+  throw new SafetyViolation(property.name, `member ${member.id.toString(16)} ${description}`, {
     member: member.id,
-    life: member.life,
+    incarnation: member.incarnation,
     role: member.now.role,
     epoch: member.now.epoch,
     commit: member.now.commit,

@@ -9,11 +9,16 @@ const ids = fc.uniqueArray(fc.bigInt(1n, 7n), { maxLength: 6 });
 describe("a quorum, for properties", () => {
   it("is what it is for engines", () => {
     fc.assert(
-      fc.property(fc.uniqueArray(fc.bigInt(1n, 7n), { minLength: 1, maxLength: 6 }), ids, ids, (voters, old, ayes) => {
-        const membership = { ...createMembership(voters), outgoing: old };
-        const agrees = (id: bigint): boolean => ayes.includes(id);
-        assert.equal(isQuorum(membership, agrees), hasQuorum(membership, agrees));
-      }),
+      fc.property(
+        fc.uniqueArray(fc.bigInt(1n, 7n), { minLength: 1, maxLength: 6 }),
+        ids,
+        ids,
+        (voters, old, agreeing) => {
+          const membership = { ...createMembership(voters), outgoing: old };
+          const agrees = (id: bigint): boolean => agreeing.includes(id);
+          assert.equal(isQuorum(membership, agrees), hasQuorum(membership, agrees));
+        },
+      ),
     );
   });
 

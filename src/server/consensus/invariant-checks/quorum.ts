@@ -12,12 +12,12 @@ export function isQuorum({ voters, outgoing }: Membership, agrees: (id: MemberId
 }
 
 /** As an engine's options say it; null and undefined: majorities. */
-type Flexible = Pick<EngineOptions, "flexibleQuorum">;
+type QuorumOptions = Pick<EngineOptions, "flexibleQuorum">;
 
 /** Whether those who hold an entry are enough to commit it: a quorum, or as many as `EngineOptions.flexibleQuorum` says. */
-export function suffices(
+export function isCommitQuorum(
   membership: Membership,
-  { flexibleQuorum = null }: Flexible,
+  { flexibleQuorum = null }: QuorumOptions,
   holds: (id: MemberId) => boolean,
 ): boolean {
   if (flexibleQuorum === null) return isQuorum(membership, holds);
@@ -26,32 +26,36 @@ export function suffices(
 }
 
 /** Whether those who vote for somebody are enough to make it the leader: a quorum, and one of each set that may commit. */
-export function elects(
+export function isElectionQuorum(
   membership: Membership,
-  { flexibleQuorum = null }: Flexible,
+  { flexibleQuorum = null }: QuorumOptions,
   votes: (id: MemberId) => boolean,
 ): boolean {
   if (!isQuorum(membership, votes)) return false;
-  const isForAll = flexibleQuorum === null || membership.voters.length === 0;
+  const majoritySuffices = flexibleQuorum === null || membership.voters.length === 0;
   // Those who did not vote are too few to commit anything.
-  return isForAll || !suffices(membership, { flexibleQuorum }, (id) => !votes(id));
+  return majoritySuffices || !isCommitQuorum(membership, { flexibleQuorum }, (id) => !votes(id));
 }
 
 /** Whether these can do all by themselves: elect one of them, and commit. */
-export function getsOn(membership: Membership, options: Flexible, agrees: (id: MemberId) => boolean): boolean {
-  return elects(membership, options, agrees) && suffices(membership, options, agrees);
+export function canMakeProgress(
+  membership: Membership,
+  options: QuorumOptions,
+  agrees: (id: MemberId) => boolean,
+): boolean {
+  return isElectionQuorum(membership, options, agrees) && isCommitQuorum(membership, options, agrees);
 }
 
 /** How many of so many voters may be away, and the others get on. */
-export function bearable(voters: number, { flexibleQuorum = null }: Flexible): number {
+export function faultTolerance(voters: number, { flexibleQuorum = null }: QuorumOptions): number {
   const minority = Math.floor((voters - 1) / 2);
   if (flexibleQuorum === null) return minority;
-  const accepting = Math.min(flexibleQuorum.phase2, voters);
-  return Math.min(minority, accepting - 1, voters - accepting);
+  const commitQuorumSize = Math.min(flexibleQuorum.phase2, voters);
+  return Math.min(minority, commitQuorumSize - 1, voters - commitQuorumSize);
 }
 
 function moreThanHalf(ids: readonly MemberId[], agrees: (id: MemberId) => boolean): boolean {
-  let ayes = 0;
-  for (const id of ids) if (agrees(id)) ayes++;
-  return ids.length === 0 || 2 * ayes > ids.length;
+  let count = 0;
+  for (const id of ids) if (agrees(id)) count++;
+  return ids.length === 0 || 2 * count > ids.length;
 }

@@ -14,34 +14,34 @@ export class SnapshotSafety implements Property {
   }
 
   started(member: ObservedMember, { snapshot }: EngineStart): void {
-    if (snapshot !== null) this.#look(member, snapshot, "starts from");
+    if (snapshot !== null) this.#check(member, snapshot, "starts from");
   }
 
   stepped(member: ObservedMember, input: Input): void {
-    if (input.type === "compact") this.#look(member, input.snapshot, "takes");
-    else if (input.type === "snapshotReceived") this.#look(member, input.snapshot, "receives");
+    if (input.type === "compact") this.#check(member, input.snapshot, "takes");
+    else if (input.type === "snapshotReceived") this.#check(member, input.snapshot, "receives");
   }
 
   drained(member: ObservedMember, { installSnapshot, write }: Effects): void {
-    if (installSnapshot !== null) this.#look(member, installSnapshot, "installs");
-    if (write !== null && write.snapshot !== null) this.#look(member, write.snapshot, "begins its log behind");
+    if (installSnapshot !== null) this.#check(member, installSnapshot, "installs");
+    if (write !== null && write.snapshot !== null) this.#check(member, write.snapshot, "begins its log behind");
   }
 
-  #look(member: ObservedMember, { index, epoch, membership }: SnapshotMeta, does: string): void {
+  #check(member: ObservedMember, { index, epoch, membership }: SnapshotMeta, action: string): void {
     const { committed } = this.#group;
-    const what = `${does} a snapshot at ${index} of epoch ${epoch}`;
+    const description = `${action} a snapshot at ${index} of epoch ${epoch}`;
     const known = committed.epochAt(index);
     if (known !== epoch) {
-      const there = known === null ? `only ${committed.last} is committed` : `epoch ${known} is committed there`;
-      violated(this, member, `${what}: ${there}`, { index, snapshotEpoch: epoch, known });
+      const actual = known === null ? `only ${committed.last} is committed` : `epoch ${known} is committed there`;
+      violated(this, member, `${description}: ${actual}`, { index, snapshotEpoch: epoch, known });
     }
-    const right = committed.membershipAt(index);
-    if (right === null || sameMembership(right, membership)) return;
+    const expected = committed.membershipAt(index);
+    if (expected === null || sameMembership(expected, membership)) return;
     violated(
       this,
       member,
-      `${what} with ${describeMembership(membership)}: the membership there is ${describeMembership(right)}`,
-      { index, membership, right },
+      `${description} with ${describeMembership(membership)}: the membership there is ${describeMembership(expected)}`,
+      { index, membership, right: expected },
     );
   }
 }

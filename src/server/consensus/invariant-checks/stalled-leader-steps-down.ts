@@ -7,39 +7,39 @@
 import type { Effects, Input } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
-import { getsOn } from "./quorum.ts";
+import { canMakeProgress } from "./quorum.ts";
 
 /** Election timeouts on top of `diskStallMs`. */
-const PATIENCE = 4;
+const GRACE_TIMEOUTS = 4;
 
-interface Issued {
+interface IssuedWrite {
   readonly number: number;
   /** By the member's awake time. */
   readonly at: number;
 }
 
-export class StalledDiskResigns implements Property {
+export class StalledLeaderStepsDown implements Property {
   readonly name = "a leader with a stalled disk resigns";
   readonly source = "EngineOptions.diskStallMs; hashicorp/raft#503; tarantool/tarantool#9399; etcd-io/etcd#13527";
-  readonly #underway = new Map<ObservedMember, Issued[]>();
+  readonly #inflight = new Map<ObservedMember, IssuedWrite[]>();
 
   started(member: ObservedMember): void {
-    this.#underway.set(member, []);
+    this.#inflight.set(member, []);
   }
 
   stepped(member: ObservedMember, input: Input): void {
-    const underway = this.#underway.get(member);
-    if (underway === undefined) return;
+    const inflight = this.#inflight.get(member);
+    if (inflight === undefined) return;
     if (input.type === "durable") {
-      while (underway[0] !== undefined && underway[0].number <= input.write) underway.shift();
+      while (inflight[0] !== undefined && inflight[0].number <= input.write) inflight.shift();
       return;
     }
-    const [oldest] = underway;
+    const [oldest] = inflight;
     const { now, options, awakeMs } = member;
     if (input.type !== "tick" || oldest === undefined || now.role !== "leader") return;
     const ageMs = awakeMs - oldest.at;
-    if (ageMs <= options.diskStallMs + PATIENCE * options.electionTimeoutMs) return;
-    if (!getsOn(now.membership, options, (id) => id !== member.id)) return;
+    if (ageMs <= options.diskStallMs + GRACE_TIMEOUTS * options.electionTimeoutMs) return;
+    if (!canMakeProgress(now.membership, options, (id) => id !== member.id)) return;
     violated(
       this,
       member,
@@ -49,6 +49,6 @@ export class StalledDiskResigns implements Property {
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
-    if (write !== null) this.#underway.get(member)?.push({ number: write.number, at: member.awakeMs });
+    if (write !== null) this.#inflight.get(member)?.push({ number: write.number, at: member.awakeMs });
   }
 }

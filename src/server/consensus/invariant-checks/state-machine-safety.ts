@@ -6,7 +6,7 @@
 import type { Effects, EngineStart } from "../engine.ts";
 import { fingerprint } from "./fingerprint.ts";
 import type { ObservedMember } from "./observed-member.ts";
-import { type Advance, type ObservedGroup, type Property, violated } from "./property.ts";
+import { type CommitAdvance, type ObservedGroup, type Property, violated } from "./property.ts";
 
 export class StateMachineSafety implements Property {
   readonly name = "state machine safety";
@@ -21,14 +21,14 @@ export class StateMachineSafety implements Property {
 
   started(member: ObservedMember, _start: EngineStart): void {
     const { now, engine } = member;
-    if (now.commit >= now.firstIndex) this.#same(member, now.commit, engine.entryAt(now.commit)?.epoch ?? null);
+    if (now.commit >= now.firstIndex) this.#checkEpoch(member, now.commit, engine.entryAt(now.commit)?.epoch ?? null);
   }
 
-  advanced(member: ObservedMember, { from, to, news }: Advance): void {
+  advanced(member: ObservedMember, { from, to, firstNew }: CommitAdvance): void {
     const { committed } = this.#group;
-    for (let index = Math.max(from, member.now.firstIndex); index <= to && index < news; index++) {
+    for (let index = Math.max(from, member.now.firstIndex); index <= to && index < firstNew; index++) {
       const entry = member.engine.entryAt(index);
-      this.#same(member, index, entry?.epoch ?? null);
+      this.#checkEpoch(member, index, entry?.epoch ?? null);
       if (entry !== null && fingerprint(entry) !== committed.fingerprintAt(index)) {
         violated(this, member, `commits another entry ${index} of epoch ${entry.epoch} than others did`, { index });
       }
@@ -36,7 +36,7 @@ export class StateMachineSafety implements Property {
   }
 
   drained(member: ObservedMember, { committed, installSnapshot }: Effects): void {
-    let last = member.givenOut;
+    let last = member.emitted;
     if (installSnapshot !== null) {
       if (installSnapshot.index <= last) {
         violated(this, member, `installs a snapshot at ${installSnapshot.index}, having given out ${last}`, {
@@ -49,7 +49,7 @@ export class StateMachineSafety implements Property {
       if (entry.index !== last + 1) {
         violated(this, member, `gives out entry ${entry.index} behind ${last}`, { index: entry.index });
       }
-      this.#same(member, entry.index, entry.epoch);
+      this.#checkEpoch(member, entry.index, entry.epoch);
       // The very entry that was looked at when it was committed, unless the log has been compacted since.
       if (
         member.engine.entryAt(entry.index) !== entry &&
@@ -62,8 +62,8 @@ export class StateMachineSafety implements Property {
   }
 
   applied(member: ObservedMember, index: number, state: number | string): void {
-    if (index > member.givenOut) {
-      violated(this, member, `applied ${index}, but only ${member.givenOut} were given out`, { index });
+    if (index > member.emitted) {
+      violated(this, member, `applied ${index}, but only ${member.emitted} were given out`, { index });
     }
     const known = this.#states.get(index);
     if (known === undefined) this.#states.set(index, { fingerprint: state, by: member.id });
@@ -77,10 +77,10 @@ export class StateMachineSafety implements Property {
     }
   }
 
-  #same(member: ObservedMember, index: number, epoch: number | null): void {
+  #checkEpoch(member: ObservedMember, index: number, epoch: number | null): void {
     const known = this.#group.committed.epochAt(index);
     if (epoch === known) return;
-    const it = known === null ? "is not committed" : `was committed with epoch ${known}`;
-    violated(this, member, `holds entry ${index} of epoch ${epoch} for committed, which ${it}`, { index, known });
+    const actual = known === null ? "is not committed" : `was committed with epoch ${known}`;
+    violated(this, member, `holds entry ${index} of epoch ${epoch} for committed, which ${actual}`, { index, known });
   }
 }

@@ -9,22 +9,22 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
 /** Election timeouts that one hand-over may take. */
-const PATIENCE = 4;
+const GRACE_TIMEOUTS = 4;
 
-interface HandOver {
+interface ObservedTransfer {
   readonly epoch: number;
   readonly to: MemberId;
   /** By the leader's awake time. */
   readonly since: number;
 }
 
-export class HandOverEnds implements Property {
+export class TransferTerminates implements Property {
   readonly name = "a hand-over ends";
   readonly source = "Raft thesis §3.10; etcd-io/raft TestLeaderTransferTimeout";
-  readonly #handOvers = new Map<ObservedMember, HandOver>();
+  readonly #transfers = new Map<ObservedMember, ObservedTransfer>();
 
   started(member: ObservedMember): void {
-    this.#handOvers.delete(member);
+    this.#transfers.delete(member);
   }
 
   stepped(member: ObservedMember, input: Input): void {
@@ -32,21 +32,21 @@ export class HandOverEnds implements Property {
     if (input.type !== "tick" || now.role !== "leader") return;
     const to = member.engine.status.transferee;
     if (to === 0n) {
-      this.#handOvers.delete(member);
+      this.#transfers.delete(member);
       return;
     }
-    const known = this.#handOvers.get(member);
+    const known = this.#transfers.get(member);
     if (known === undefined || known.epoch !== now.epoch || known.to !== to) {
-      this.#handOvers.set(member, { epoch: now.epoch, to, since: awakeMs });
+      this.#transfers.set(member, { epoch: now.epoch, to, since: awakeMs });
       return;
     }
-    const lastsMs = awakeMs - known.since;
-    if (lastsMs <= PATIENCE * options.electionTimeoutMs) return;
+    const elapsedMs = awakeMs - known.since;
+    if (elapsedMs <= GRACE_TIMEOUTS * options.electionTimeoutMs) return;
     violated(
       this,
       member,
-      `hands epoch ${now.epoch} to ${to.toString(16)} for ${Math.round(lastsMs)} ms (election timeout ${options.electionTimeoutMs} ms)`,
-      { to, lastsMs },
+      `hands epoch ${now.epoch} to ${to.toString(16)} for ${Math.round(elapsedMs)} ms (election timeout ${options.electionTimeoutMs} ms)`,
+      { to, elapsedMs },
     );
   }
 }

@@ -4,8 +4,8 @@ export class SafetyViolation extends Error {
   readonly property: string;
   readonly facts: Readonly<Record<string, unknown>>;
 
-  constructor(property: string, what: string, facts: Readonly<Record<string, unknown>>) {
-    super(`${property}: ${what}`);
+  constructor(property: string, description: string, facts: Readonly<Record<string, unknown>>) {
+    super(`${property}: ${description}`);
     this.property = property;
     this.facts = facts;
   }

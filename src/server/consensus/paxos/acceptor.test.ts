@@ -3,9 +3,9 @@ import { describe, it } from "node:test";
 import { EntryKind } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { decodeHardState } from "./hard-state.ts";
-import { change, command, noop, ofType, Solo, type SoloEffects } from "./testing/harness.ts";
+import { change, command, type HarnessEffects, noop, ofType, PaxosHarness } from "./testing/harness.ts";
 
-const roundsOf = (effects: SoloEffects): unknown =>
+const roundsOf = (effects: HarnessEffects): unknown =>
   effects.write?.state === null || effects.write === null ? null : decodeHardState(effects.write.state).runs;
 
 describe("an acceptor", () => {
@@ -17,34 +17,37 @@ describe("an acceptor", () => {
           for (const index of [1, 2, 3, 4, 5]) {
             for (const epoch of [2, 3, 4, 5]) {
               if (epoch > round) continue;
-              const what = `promised ${promised}, slot 3 ${String(held)}, accept ${round} ${epoch}/${index}`;
-              const solo = new Solo({ state: { round: promised, proposer: 3n }, slots: [[2, 3], held, [4, 4]] });
-              const before = solo.slots;
+              const description = `promised ${promised}, slot 3 ${String(held)}, accept ${round} ${epoch}/${index}`;
+              const harness = new PaxosHarness({
+                state: { round: promised, proposer: 3n },
+                slots: [[2, 3], held, [4, 4]],
+              });
+              const before = harness.slots;
               const value = command(epoch, index, `${epoch}/${index} of ${round}`);
-              const effects = solo.accept(2n, round, [value]);
+              const effects = harness.accept(2n, round, [value]);
               const stored = [null, [1, 1], [2, 3], held, [4, 4], null] as const;
               // One round, one value; and its leader's list does not fall.
               const isKnown = stored[index]?.[1] === round;
-              const falls = stored.some(
+              const epochsDecrease = stored.some(
                 (slot, at) => slot?.[1] === round && (at < index ? slot[0] > epoch : at > index && slot[0] < epoch),
               );
-              const isTaken = round >= promised && index > 1 && !isKnown && !falls;
-              assert.equal(solo.engine.status.epoch, Math.max(promised, round), what);
+              const isAccepted = round >= promised && index > 1 && !isKnown && !epochsDecrease;
+              assert.equal(harness.engine.status.epoch, Math.max(promised, round), description);
               if (round < promised) {
-                assert.deepEqual([solo.slots, effects.write], [before, null], what);
+                assert.deepEqual([harness.slots, effects.write], [before, null], description);
                 const [nack] = ofType(effects.sent, "nack");
-                assert.deepEqual([nack?.envelope.round, nack?.message.asked], [promised, round], what);
-              } else if (isTaken) {
-                const entry = solo.engine.entryAt(index);
-                assert.equal(entry?.kind === EntryKind.command && entry.epoch === epoch, true, what);
-                assert.deepEqual(entry?.data, value.data, what);
+                assert.deepEqual([nack?.envelope.round, nack?.message.requestedRound], [promised, round], description);
+              } else if (isAccepted) {
+                const entry = harness.engine.entryAt(index);
+                assert.equal(entry?.kind === EntryKind.command && entry.epoch === epoch, true, description);
+                assert.deepEqual(entry?.data, value.data, description);
               } else {
-                assert.deepEqual(solo.slots, before, what);
+                assert.deepEqual(harness.slots, before, description);
               }
               let last = 0;
-              for (let slot = 1; slot <= solo.engine.status.lastIndex; slot++) {
-                const now = solo.engine.entryAt(slot)?.epoch ?? 0;
-                assert.ok(now >= last, `${what}: ${solo.slots.join()}`);
+              for (let slot = 1; slot <= harness.engine.status.lastIndex; slot++) {
+                const now = harness.engine.entryAt(slot)?.epoch ?? 0;
+                assert.ok(now >= last, `${description}: ${harness.slots.join()}`);
                 last = now;
               }
             }
@@ -58,53 +61,53 @@ describe("an acceptor", () => {
     for (const promised of [4, 5]) {
       for (const proposer of [0n, 2n, 3n]) {
         for (const round of [3, 4, 5, 6]) {
-          const solo = new Solo({ state: { round: promised, proposer } });
-          const { sent, write } = solo.prepare(2n, round, 2);
-          const yes = round > promised || (round === promised && proposer !== 3n);
-          const what = `promised ${promised} to ${proposer}, asked ${round}`;
-          assert.equal(ofType(sent, "promise").length, yes ? 1 : 0, what);
-          assert.equal(ofType(sent, "nack").length, yes ? 0 : 1, what);
-          if (!yes || (round === promised && proposer === 2n)) continue;
+          const harness = new PaxosHarness({ state: { round: promised, proposer } });
+          const { sent, write } = harness.prepare(2n, round, 2);
+          const shouldPromise = round > promised || (round === promised && proposer !== 3n);
+          const description = `promised ${promised} to ${proposer}, asked ${round}`;
+          assert.equal(ofType(sent, "promise").length, shouldPromise ? 1 : 0, description);
+          assert.equal(ofType(sent, "nack").length, shouldPromise ? 0 : 1, description);
+          if (!shouldPromise || (round === promised && proposer === 2n)) continue;
           // It leaves when it is on disk.
-          assert.equal(ofType(sent, "promise")[0]?.after, write?.number, what);
+          assert.equal(ofType(sent, "promise")[0]?.after, write?.number, description);
           const state = decodeHardState(write?.state as Uint8Array);
-          assert.deepEqual([state.round, state.proposer], [round, 2n], what);
+          assert.deepEqual([state.round, state.proposer], [round, 2n], description);
         }
       }
     }
   });
 
   it("counts an acceptance as a promise", () => {
-    const solo = new Solo();
-    solo.accept(2n, 5, [noop(5, 2)]);
-    solo.sync();
+    const harness = new PaxosHarness();
+    harness.accept(2n, 5, [noop(5, 2)]);
+    harness.sync();
     // The leader is silent and its link broken, so that nothing but the ballot speaks against another.
-    solo.step({ type: "linkLost", peer: 2n });
-    assert.equal(ofType(solo.prepare(3n, 4, 2).sent, "nack").length, 1);
-    assert.equal(ofType(solo.prepare(3n, 5, 2).sent, "nack").length, 1);
-    assert.equal(ofType(solo.prepare(3n, 6, 2).sent, "promise").length, 1);
+    harness.step({ type: "linkLost", peer: 2n });
+    assert.equal(ofType(harness.prepare(3n, 4, 2).sent, "nack").length, 1);
+    assert.equal(ofType(harness.prepare(3n, 5, 2).sent, "nack").length, 1);
+    assert.equal(ofType(harness.prepare(3n, 6, 2).sent, "promise").length, 1);
   });
 
   it("takes slots in any order, and acknowledges what has no gap before it", () => {
-    const solo = new Solo();
-    const late = solo.accept(2n, 5, [command(5, 4)], 0);
-    assert.deepEqual([solo.slots, ofType(late.sent, "accepted")[0]?.message.held], [["-", "-", "5/4"], 1]);
+    const harness = new PaxosHarness();
+    const late = harness.accept(2n, 5, [command(5, 4)], 0);
+    assert.deepEqual([harness.slots, ofType(late.sent, "accepted")[0]?.message.held], [["-", "-", "5/4"], 1]);
     assert.deepEqual(roundsOf(late), [
       { from: 2, round: 0 },
       { from: 4, round: 5 },
     ]);
-    const more = solo.accept(2n, 5, [command(5, 5)]);
+    const more = harness.accept(2n, 5, [command(5, 5)]);
     assert.deepEqual(
       more.write?.entries.map(({ index }) => index),
       [5],
     );
     assert.equal(more.write?.state, null);
-    const filled = solo.accept(2n, 5, [noop(5, 2), command(5, 3)]);
-    assert.deepEqual([solo.slots, filled.write?.truncateFrom], [["=5/2", "5/3", "5/4", "5/5"], 2]);
+    const filled = harness.accept(2n, 5, [noop(5, 2), command(5, 3)]);
+    assert.deepEqual([harness.slots, filled.write?.truncateFrom], [["=5/2", "5/3", "5/4", "5/5"], 2]);
     assert.deepEqual(ofType(filled.sent, "accepted")[0]?.message.held, 5);
     assert.deepEqual(roundsOf(filled), [{ from: 2, round: 5 }]);
     // In order again: nothing but the values is written.
-    const next = solo.accept(2n, 5, [command(5, 6)], 4);
+    const next = harness.accept(2n, 5, [command(5, 6)], 4);
     assert.deepEqual([next.write?.truncateFrom, next.write?.state], [null, null]);
     assert.deepEqual(
       next.committed.map(({ index }) => index),
@@ -113,14 +116,14 @@ describe("an acceptor", () => {
   });
 
   it("writes no value twice that a new leader proposes again, only its round", () => {
-    const solo = new Solo({
+    const harness = new PaxosHarness({
       slots: [
         [3, 3],
         [3, 3],
         [3, 3],
       ],
     });
-    const again = solo.accept(2n, 5, [command(3, 2), command(3, 3)]);
+    const again = harness.accept(2n, 5, [command(3, 2), command(3, 3)]);
     assert.deepEqual([again.write?.entries, again.write?.truncateFrom], [[], null]);
     assert.deepEqual(roundsOf(again), [
       { from: 2, round: 5 },
@@ -129,72 +132,81 @@ describe("an acceptor", () => {
     assert.deepEqual(ofType(again.sent, "accepted")[0]?.message.held, 3);
     assert.equal(ofType(again.sent, "accepted")[0]?.after, again.write?.number);
     // The leader's own value behind them shows that what was in slot 4 and later was not chosen.
-    solo.accept(2n, 5, [noop(5, 4)]);
-    assert.deepEqual(solo.slots, ["3/2", "3/3", "=5/4"]);
+    harness.accept(2n, 5, [noop(5, 4)]);
+    assert.deepEqual(harness.slots, ["3/2", "3/3", "=5/4"]);
   });
 
   it("keeps what may have been chosen behind what it takes", () => {
-    const solo = new Solo({
+    const harness = new PaxosHarness({
       slots: [
         [3, 3],
         [3, 3],
         [3, 3],
       ],
     });
-    solo.accept(2n, 5, [command(3, 2, "other")]);
-    assert.deepEqual(solo.slots, ["3/2", "3/3", "3/4"]);
-    assert.deepEqual(solo.engine.entryAt(2)?.data, command(3, 2, "other").data);
+    harness.accept(2n, 5, [command(3, 2, "other")]);
+    assert.deepEqual(harness.slots, ["3/2", "3/3", "3/4"]);
+    assert.deepEqual(harness.engine.entryAt(2)?.data, command(3, 2, "other").data);
   });
 
   it("believes that a slot is decided only of the leader's own value", () => {
-    const solo = new Solo({
+    const harness = new PaxosHarness({
       slots: [
         [3, 3],
         [3, 3],
       ],
     });
-    solo.take();
-    const told = solo.receive(
+    harness.take();
+    const effects = harness.receive(
       2n,
-      { type: "heartbeat", session: 1, toIncarnation: 0, beat: 1, sentAt: 0, decided: 3, answer: true, trusted: false },
+      {
+        type: "heartbeat",
+        session: 1,
+        toIncarnation: 0,
+        beat: 1,
+        sentAt: 0,
+        decided: 3,
+        wantsResponse: true,
+        trusted: false,
+      },
       { round: 5 },
     );
-    assert.deepEqual([told.committed, solo.engine.status.commit], [[], 1]);
-    assert.equal(ofType(told.sent, "heartbeatResponse")[0]?.message.held, 1);
+    assert.deepEqual([effects.committed, harness.engine.status.commit], [[], 1]);
+    assert.equal(ofType(effects.sent, "heartbeatResponse")[0]?.message.held, 1);
     // Slot 3 first: still nothing, slot 2 may hold another value.
-    assert.deepEqual(solo.accept(2n, 5, [command(3, 3)], 3).committed, []);
+    assert.deepEqual(harness.accept(2n, 5, [command(3, 3)], 3).committed, []);
     assert.deepEqual(
-      solo.accept(2n, 5, [command(3, 2, "other")]).committed.map(({ index }) => index),
+      harness.accept(2n, 5, [command(3, 2, "other")]).committed.map(({ index }) => index),
       [2, 3],
     );
   });
 
   it("tells its leader where a gap ends", () => {
-    const solo = new Solo();
-    solo.accept(2n, 5, [command(5, 4)]);
-    const beat = { toIncarnation: 0, beat: 1, sentAt: 0, decided: 0, answer: true, trusted: false } as const;
-    const { sent } = solo.receive(2n, { type: "heartbeat", session: 1, ...beat }, { round: 5 });
-    const [answer] = ofType(sent, "heartbeatResponse");
-    assert.deepEqual([answer?.message.held, answer?.message.resumes], [1, 4]);
+    const harness = new PaxosHarness();
+    harness.accept(2n, 5, [command(5, 4)]);
+    const beat = { toIncarnation: 0, beat: 1, sentAt: 0, decided: 0, wantsResponse: true, trusted: false } as const;
+    const { sent } = harness.receive(2n, { type: "heartbeat", session: 1, ...beat }, { round: 5 });
+    const [response] = ofType(sent, "heartbeatResponse");
+    assert.deepEqual([response?.message.held, response?.message.resumes], [1, 4]);
   });
 
   it("drops what contradicts its round, and what is too far ahead", () => {
-    const solo = new Solo();
-    solo.accept(2n, 5, [command(4, 2)]);
-    const dropped = solo.engine.status.droppedMessages;
-    assert.deepEqual(solo.accept(2n, 5, [command(5, 2)]).sent, []);
-    assert.deepEqual(solo.accept(2n, 5, [command(5, 9_999)]).sent, []);
-    assert.deepEqual(solo.accept(2n, 5, [noop(5, 1)]).sent, []);
-    assert.equal(solo.engine.status.droppedMessages, dropped + 3);
-    assert.deepEqual(solo.slots, ["4/2"]);
+    const harness = new PaxosHarness();
+    harness.accept(2n, 5, [command(4, 2)]);
+    const dropped = harness.engine.status.droppedMessages;
+    assert.deepEqual(harness.accept(2n, 5, [command(5, 2)]).sent, []);
+    assert.deepEqual(harness.accept(2n, 5, [command(5, 9_999)]).sent, []);
+    assert.deepEqual(harness.accept(2n, 5, [noop(5, 1)]).sent, []);
+    assert.equal(harness.engine.status.droppedMessages, dropped + 3);
+    assert.deepEqual(harness.slots, ["4/2"]);
     // Another leader of the same round cannot be.
-    assert.deepEqual(solo.accept(3n, 5, [command(5, 3)]).sent, []);
+    assert.deepEqual(harness.accept(3n, 5, [command(5, 3)]).sent, []);
   });
 
   it("saves with the same write that it passed a change of membership", () => {
-    const solo = new Solo();
-    const effects = solo.accept(2n, 5, [change(5, 2, createMembership([1n, 2n])), noop(5, 3)], 2);
+    const harness = new PaxosHarness();
+    const effects = harness.accept(2n, 5, [change(5, 2, createMembership([1n, 2n])), noop(5, 3)], 2);
     assert.equal(decodeHardState(effects.write?.state as Uint8Array).decided, 2);
-    assert.deepEqual(solo.engine.status.membership, createMembership([1n, 2n]));
+    assert.deepEqual(harness.engine.status.membership, createMembership([1n, 2n]));
   });
 });

@@ -10,29 +10,29 @@
  * a member must never lose is always the beginning of its log (why: docs/internals/paxos.md, "Holes").
  */
 
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry } from "../membership.ts";
 import { sameValue } from "./choice.ts";
 import { decide } from "./decided.ts";
-import { type Accepted, withoutFalling } from "./monotonic-epochs.ts";
+import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import type { PaxosState } from "./state.ts";
 
 /** The most slots that may be missing before a value that is taken: far above what a leader sends ahead. */
-const longestGap = 4096;
+const maxGap = 4096;
 
-const nothing = new Uint8Array(0);
+const emptyData = new Uint8Array(0);
 
 /** The last slot that is decided, or accepted in this round without a gap behind what is decided. */
-export function heldIn(s: PaxosState, round: number): number {
+export function lastHeldSlot(s: PaxosState, round: number): number {
   const { decided, ballots, log } = s;
   if (decided === log.lastIndex || ballots.at(decided + 1) !== round) return decided;
   return ballots.endOf(decided + 1, log.lastIndex);
 }
 
 /** The first slot behind a gap that is accepted in this round; 0: nothing is. */
-export function resumesIn(s: PaxosState, round: number): number {
-  const held = heldIn(s, round);
+export function firstSlotAfterGap(s: PaxosState, round: number): number {
+  const held = lastHeldSlot(s, round);
   return held === s.log.lastIndex ? 0 : s.ballots.nextIn(round, held);
 }
 
@@ -61,19 +61,19 @@ export function accept(s: PaxosState, from: bigint, round: number, entries: read
     if (index > log.lastIndex || (index > s.decided && ballots.at(index) !== round)) break;
     const known = log.epochAt(index);
     if (known === null || known === epoch) continue;
-    s.notice("warn", `refused values from ${name(from)} that contradict slot ${index}`, { known, theirs: epoch });
+    s.notice("warn", `refused values from ${formatId(from)} that contradict slot ${index}`, { known, theirs: epoch });
     return false;
   }
   const first = entries[at];
   if (first === undefined) return true;
-  if (first.index > log.lastIndex + longestGap) return false;
+  if (first.index > log.lastIndex + maxGap) return false;
   if (first.index === log.lastIndex + 1 && first.epoch >= log.lastEpoch) {
-    if (ballots.goOn(first.index, round)) s.saveState();
+    if (ballots.extend(first.index, round)) s.saveState();
     for (; at < entries.length; at++) append(s, entries[at] as Entry);
     return true;
   }
-  if (takeAmong(s, round, at === 0 ? entries : entries.slice(at))) return true;
-  s.notice("warn", `refused values from ${name(from)} whose epochs decrease`, {
+  if (mergeIntoOpenSlots(s, round, at === 0 ? entries : entries.slice(at))) return true;
+  s.notice("warn", `refused values from ${formatId(from)} whose epochs decrease`, {
     from: first.index,
     epoch: first.epoch,
   });
@@ -81,19 +81,19 @@ export function accept(s: PaxosState, from: bigint, round: number, entries: read
 }
 
 /** Puts values among, before or behind what the open slots hold. False: their leader cannot have proposed all of them. */
-function takeAmong(s: PaxosState, round: number, entries: readonly Entry[]): boolean {
+function mergeIntoOpenSlots(s: PaxosState, round: number, entries: readonly Entry[]): boolean {
   const first = s.decided + 1;
   const slots = openSlots(s, first);
   for (const entry of entries) {
-    const place = entry.index - first;
-    while (slots.length < place) slots.push(null);
+    const offset = entry.index - first;
+    while (slots.length < offset) slots.push(null);
     const known = s.log.at(entry.index);
     // The same value keeps its place on disk: only the round is new.
-    slots[place] = { entry: known !== null && sameValue(known, entry) ? known : entry, round };
+    slots[offset] = { entry: known !== null && sameValue(known, entry) ? known : entry, round };
   }
-  const standing = withoutFalling(slots, s.log.epochAt(s.decided) ?? 0);
-  if (standing !== null) replaceOpen(s, standing);
-  return standing !== null;
+  const monotonic = dropDecreasingEpochs(slots, s.log.epochAt(s.decided) ?? 0);
+  if (monotonic !== null) replaceOpen(s, monotonic);
+  return monotonic !== null;
 }
 
 /** These values instead of whatever the open slots hold. */
@@ -104,26 +104,26 @@ export function replaceOpen(s: PaxosState, slots: readonly (Accepted | null)[]):
   let epoch = s.log.epochAt(s.decided) ?? 0;
   const rounds: number[] = [];
   let kept = 0;
-  const fresh: Entry[] = [];
-  for (let place = 0; place < length; place++) {
-    const slot = slots[place] ?? null;
-    const index = first + place;
+  const toAppend: Entry[] = [];
+  for (let offset = 0; offset < length; offset++) {
+    const slot = slots[offset] ?? null;
+    const index = first + offset;
     rounds.push(slot?.round ?? 0);
     epoch = slot?.entry.epoch ?? epoch;
     const known = s.log.at(index);
-    const stays = slot === null ? known?.kind === EntryKind.hole && known.epoch === epoch : known === slot.entry;
-    if (stays && kept === place) kept++;
-    else fresh.push(slot?.entry ?? { epoch, index, kind: EntryKind.hole, data: nothing });
+    const unchanged = slot === null ? known?.kind === EntryKind.hole && known.epoch === epoch : known === slot.entry;
+    if (unchanged && kept === offset) kept++;
+    else toAppend.push(slot?.entry ?? { epoch, index, kind: EntryKind.hole, data: emptyData });
   }
   if (first + kept <= s.log.lastIndex) {
-    tellDropped(s, slots, first, first + kept);
+    logDropped(s, slots, first, first + kept);
     dropFrom(s, first + kept);
   }
-  for (const entry of fresh) append(s, entry);
+  for (const entry of toAppend) append(s, entry);
   if (s.ballots.replace(first, rounds)) s.saveState();
 }
 
-function tellDropped(s: PaxosState, slots: readonly (Accepted | null)[], first: number, from: number): void {
+function logDropped(s: PaxosState, slots: readonly (Accepted | null)[], first: number, from: number): void {
   let dropped = 0;
   for (let index = from; index <= s.log.lastIndex; index++) {
     const known = s.log.at(index);
@@ -150,9 +150,9 @@ function dropFrom(s: PaxosState, index: number): void {
  * What the leader of this round said is decided is so here as far as its values are: an index alone proves nothing
  * across ballots, this member may hold another value there.
  */
-export function learnDecided(s: PaxosState, told: number): void {
-  if (told > s.toldDecided) s.toldDecided = told;
-  if (s.toldDecided <= s.decided) return;
-  const index = Math.min(s.toldDecided, heldIn(s, s.round));
+export function learnDecided(s: PaxosState, leaderDecided: number): void {
+  if (leaderDecided > s.leaderDecided) s.leaderDecided = leaderDecided;
+  if (s.leaderDecided <= s.decided) return;
+  const index = Math.min(s.leaderDecided, lastHeldSlot(s, s.round));
   if (index > s.decided) decide(s, index);
 }

@@ -22,14 +22,14 @@ describe("ballots", () => {
 
   it("nothing changes while one leader's values come in order", () => {
     const ballots = new Ballots();
-    assert.equal(ballots.goOn(1, 4), true);
-    assert.equal(ballots.goOn(2, 4), false);
-    assert.equal(ballots.goOn(3, 5), true);
+    assert.equal(ballots.extend(1, 4), true);
+    assert.equal(ballots.extend(2, 4), false);
+    assert.equal(ballots.extend(3, 5), true);
     ballots.trim(2);
     assert.deepEqual(ballots.runs, [{ from: 3, round: 5 }]);
     // The last run stays when all its slots are decided: the next value goes on with it.
     ballots.trim(9);
-    assert.equal(ballots.goOn(10, 5), false);
+    assert.equal(ballots.extend(10, 5), false);
   });
 
   it("are the same as one number a slot", () => {

@@ -50,8 +50,8 @@ export class Ballots {
   }
 
   /** The first slot behind this one that was accepted in a round; 0: there is none. */
-  nextIn(round: number, behind: number): number {
-    for (const run of this.#runs) if (run.from > behind && run.round === round) return run.from;
+  nextIn(round: number, after: number): number {
+    for (const run of this.#runs) if (run.from > after && run.round === round) return run.from;
     return 0;
   }
 
@@ -63,7 +63,7 @@ export class Ballots {
   }
 
   /** The log goes on at `slot` with values of a round. Returns whether that begins a run. */
-  goOn(slot: number, round: number): boolean {
+  extend(slot: number, round: number): boolean {
     if (this.#runs.length > 0 && this.lastRound === round) return false;
     this.#runs.push({ from: slot, round });
     return true;

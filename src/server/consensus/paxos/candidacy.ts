@@ -19,8 +19,8 @@ class Reply {
   readonly incarnation: number;
   readonly number: number;
   /** When a part of it came last, and the longest wait for one behind another, in ms. */
-  toldAt = Number.NEGATIVE_INFINITY;
-  longestWait = 0;
+  lastPartAt = Number.NEGATIVE_INFINITY;
+  maxIntervalMs = 0;
   readonly #parts: (PromiseMessage | undefined)[];
   #missing: number;
 
@@ -34,8 +34,9 @@ class Reply {
   /** The report, once this part completes it. */
   add(part: PromiseMessage, now: number): PromiseReport | null {
     if (part.parts !== this.#parts.length || this.#parts[part.part] !== undefined) return null;
-    if (this.toldAt > Number.NEGATIVE_INFINITY) this.longestWait = Math.max(this.longestWait, now - this.toldAt);
-    this.toldAt = now;
+    if (this.lastPartAt > Number.NEGATIVE_INFINITY)
+      this.maxIntervalMs = Math.max(this.maxIntervalMs, now - this.lastPartAt);
+    this.lastPartAt = now;
     this.#parts[part.part] = part;
     this.#missing--;
     if (this.#missing > 0) return null;
@@ -58,7 +59,7 @@ export class Candidacy {
   readonly write: number;
   /** When prepares that were not answered are sent again. */
   resendAt: number;
-  readonly asked: Set<MemberId> = new Set();
+  readonly contacted: Set<MemberId> = new Set();
   readonly refused: Set<MemberId> = new Set();
   readonly reports: Map<MemberId, PromiseReport> = new Map();
   readonly #replies = new Map<MemberId, Reply>();
@@ -71,9 +72,9 @@ export class Candidacy {
   }
 
   /** Whether an acceptor is in the middle of a promise: a part came within `ms`, or as soon as parts may come by their pace. */
-  isTelling(from: MemberId, now: number, ms: number): boolean {
+  isReceivingPromise(from: MemberId, now: number, ms: number): boolean {
     const reply = this.#replies.get(from);
-    return reply !== undefined && now - reply.toldAt < Math.max(ms, 2 * reply.longestWait);
+    return reply !== undefined && now - reply.lastPartAt < Math.max(ms, 2 * reply.maxIntervalMs);
   }
 
   /** A part of a promise. Returns the report if it is whole now. */

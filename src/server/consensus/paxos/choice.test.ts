@@ -5,50 +5,50 @@ import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { SeededRandom } from "../random.ts";
 import { choose, type Report, sameValue } from "./choice.ts";
-import { type Accepted, withoutFalling } from "./monotonic-epochs.ts";
+import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import { change, command, noop } from "./testing/harness.ts";
 
-const at = (entry: Entry, round: number): Accepted => ({ entry, round });
+const accepted = (entry: Entry, round: number): Accepted => ({ entry, round });
 const names = (entries: readonly Entry[]): string[] =>
   entries.map(({ epoch, index, kind }) => `${kind === EntryKind.noop ? "=" : ""}${epoch}/${index}`);
 
 describe("a new leader's values", () => {
   it("are those of the highest rounds", () => {
     const reports: Report[] = [
-      [at(command(2, 5), 4), at(command(3, 6), 3)],
-      [at(command(1, 5), 3), at(command(3, 6), 5), at(command(4, 7), 4)],
+      [accepted(command(2, 5), 4), accepted(command(3, 6), 3)],
+      [accepted(command(1, 5), 3), accepted(command(3, 6), 5), accepted(command(4, 7), 4)],
     ];
     assert.deepEqual(names(choose(5, 1, reports)), ["2/5", "3/6", "4/7"]);
     assert.deepEqual(choose(5, 1, []), []);
   });
 
   it("have no-ops in gaps, of the epoch before", () => {
-    const reports: Report[] = [[null, null, at(command(4, 7), 4)], [at(command(2, 5), 2)]];
+    const reports: Report[] = [[null, null, accepted(command(4, 7), 4)], [accepted(command(2, 5), 2)]];
     assert.deepEqual(names(choose(5, 1, reports)), ["2/5", "=2/6", "4/7"]);
-    assert.deepEqual(names(choose(5, 1, [[null, at(command(3, 6), 3), null]])), ["=1/5", "3/6"]);
+    assert.deepEqual(names(choose(5, 1, [[null, accepted(command(3, 6), 3), null]])), ["=1/5", "3/6"]);
   });
 
   it("never fall in epochs: of two that would, the one of the lower round was not chosen", () => {
     // Slot 5 was proposed in round 6, slot 6 in round 4: leader 6 had something else, or nothing, in slot 6.
-    assert.deepEqual(names(choose(5, 1, [[at(command(6, 5), 6)], [null, at(command(4, 6), 4)]])), ["6/5"]);
+    assert.deepEqual(names(choose(5, 1, [[accepted(command(6, 5), 6)], [null, accepted(command(4, 6), 4)]])), ["6/5"]);
     // Slot 6 was accepted again in round 7, whose leader had nothing of epoch 6 in slot 5.
-    assert.deepEqual(names(choose(5, 1, [[at(command(6, 5), 6), at(command(4, 6), 7)]])), ["=1/5", "4/6"]);
+    assert.deepEqual(names(choose(5, 1, [[accepted(command(6, 5), 6), accepted(command(4, 6), 7)]])), ["=1/5", "4/6"]);
     // Behind what is decided nothing older can follow.
-    assert.deepEqual(names(choose(5, 3, [[at(command(2, 5), 8), at(command(3, 6), 4)]])), ["=3/5", "3/6"]);
+    assert.deepEqual(names(choose(5, 3, [[accepted(command(2, 5), 8), accepted(command(3, 6), 4)]])), ["=3/5", "3/6"]);
   });
 
   it("end with a change of membership", () => {
     const three = change(4, 6, createMembership([1n, 2n, 3n]));
-    const reports: Report[] = [[at(command(4, 5), 4), at(three, 4), at(command(4, 7), 4)]];
+    const reports: Report[] = [[accepted(command(4, 5), 4), accepted(three, 4), accepted(command(4, 7), 4)]];
     assert.deepEqual(names(choose(5, 1, reports)), ["4/5", "4/6"]);
   });
 
   it("cannot be two of one round", () => {
-    const words = /slot 5 has two values of round 4/;
-    assert.throws(() => choose(5, 1, [[at(command(2, 5), 4)], [at(command(3, 5), 4)]]), words);
-    const falling = [at(command(4, 5), 4), at(command(3, 6), 4)];
-    assert.throws(() => choose(5, 1, [falling]), /epochs decrease among one leader's values: 4\/5 of 4, 3\/6 of 4/);
-    assert.equal(withoutFalling(falling, 0), null);
+    const expected = /slot 5 has two values of round 4/;
+    assert.throws(() => choose(5, 1, [[accepted(command(2, 5), 4)], [accepted(command(3, 5), 4)]]), expected);
+    const decreasing = [accepted(command(4, 5), 4), accepted(command(3, 6), 4)];
+    assert.throws(() => choose(5, 1, [decreasing]), /epochs decrease among one leader's values: 4\/5 of 4, 3\/6 of 4/);
+    assert.equal(dropDecreasingEpochs(decreasing, 0), null);
   });
 
   it("know the same value by its content", () => {
@@ -74,8 +74,8 @@ describe("a new leader's values", () => {
  */
 class Synod {
   readonly #random: SeededRandom;
-  readonly #accepting: number;
-  readonly #promising: number;
+  readonly #phase2Size: number;
+  readonly #phase1Size: number;
   readonly #promised: number[];
   readonly #slots: (Accepted | null)[][];
   /** What the leader of each round proposed so far. */
@@ -85,8 +85,8 @@ class Synod {
 
   constructor(seed: number, size: number, phase2: number) {
     this.#random = new SeededRandom(seed);
-    this.#accepting = phase2 === 0 ? Math.floor(size / 2) + 1 : Math.min(phase2, size);
-    this.#promising = Math.max(Math.floor(size / 2) + 1, size - this.#accepting + 1);
+    this.#phase2Size = phase2 === 0 ? Math.floor(size / 2) + 1 : Math.min(phase2, size);
+    this.#phase1Size = Math.max(Math.floor(size / 2) + 1, size - this.#phase2Size + 1);
     this.#promised = Array.from({ length: size }, () => 0);
     this.#slots = Array.from({ length: size }, () => []);
   }
@@ -104,15 +104,15 @@ class Synod {
   #lead(): void {
     const round = ++this.#round;
     const acceptors = this.#promised.map((_, id) => id).sort(() => this.#random.fraction() - 0.5);
-    const quorum = acceptors.slice(0, this.#promising);
+    const quorum = acceptors.slice(0, this.#phase1Size);
     for (const id of quorum) this.#promised[id] = round;
     const list = choose(
       1,
       0,
       quorum.map((id) => this.#slots[id] as Report),
     );
-    this.#chosen.forEach((value, place) => {
-      if (value !== undefined) assert.equal(list[place], value, `round ${round} forgot slot ${place + 1}`);
+    this.#chosen.forEach((value, offset) => {
+      if (value !== undefined) assert.equal(list[offset], value, `round ${round} forgot slot ${offset + 1}`);
     });
     list.reduce((epoch, entry) => {
       assert.ok(entry.epoch >= epoch, `the list of round ${round} falls at slot ${entry.index}`);
@@ -141,22 +141,22 @@ class Synod {
     const to = Math.min(list.length, from + 1 + this.#random.below(3));
     const slots = [...(this.#slots[id] as (Accepted | null)[])];
     while (slots.length < from) slots.push(null);
-    for (let place = from; place < to; place++) slots[place] = at(list[place] as Entry, round);
-    const standing = withoutFalling(slots, 0);
-    assert.ok(standing !== null, `what acceptor ${id} took of round ${round} falls`);
-    this.#slots[id] = standing;
-    this.#count(round, list);
+    for (let offset = from; offset < to; offset++) slots[offset] = accepted(list[offset] as Entry, round);
+    const monotonic = dropDecreasingEpochs(slots, 0);
+    assert.ok(monotonic !== null, `what acceptor ${id} took of round ${round} falls`);
+    this.#slots[id] = monotonic;
+    this.#recordChosen(round, list);
   }
 
-  #count(round: number, list: readonly Entry[]): void {
-    const reach = this.#slots
+  #recordChosen(round: number, list: readonly Entry[]): void {
+    const chosenCount = this.#slots
       .map((slots) => slots.findIndex((slot) => slot?.round !== round))
       .map((gap, id) => (gap < 0 ? (this.#slots[id] as Report).length : gap))
-      .sort((a, b) => b - a)[this.#accepting - 1] as number;
-    for (let place = 0; place < reach; place++) {
-      const value = list[place] as Entry;
-      this.#chosen[place] ??= value;
-      assert.equal(this.#chosen[place], value, `slot ${place + 1} has two chosen values`);
+      .sort((a, b) => b - a)[this.#phase2Size - 1] as number;
+    for (let offset = 0; offset < chosenCount; offset++) {
+      const value = list[offset] as Entry;
+      this.#chosen[offset] ??= value;
+      assert.equal(this.#chosen[offset], value, `slot ${offset + 1} has two chosen values`);
     }
   }
 }

@@ -7,7 +7,7 @@
  * knew it decided, and if a quorum had accepted it, one of them would have told (proof in docs/internals/paxos.md).
  */
 import { type Entry, EntryKind } from "../engine.ts";
-import { type Accepted, withoutFalling } from "./monotonic-epochs.ts";
+import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
 
 /** What acceptors report cannot all be true: a broken disk, or no Paxos. Nobody must lead on the strength of it. */
 export class ReportsContradict extends Error {
@@ -17,7 +17,7 @@ export class ReportsContradict extends Error {
 /** What one acceptor holds in the open slots, from the first on; null: a hole. It may be shorter than others'. */
 export type Report = readonly (Accepted | null)[];
 
-const nothing = new Uint8Array(0);
+const emptyData = new Uint8Array(0);
 
 /**
  * @param first the first open slot: all before it are decided.
@@ -25,7 +25,7 @@ const nothing = new Uint8Array(0);
  * @param reports of a phase 1 quorum, all from `first` on.
  * @throws ReportsContradict if a round has two values in a slot, or a list that falls.
  */
-export function choose(first: number, floor: number, reports: readonly Report[]): Entry[] {
+export function choose(first: number, minEpoch: number, reports: readonly Report[]): Entry[] {
   const length = Math.max(0, ...reports.map((report) => report.length));
   const highest: (Accepted | null)[] = [];
   for (let at = 0; at < length; at++) {
@@ -33,31 +33,32 @@ export function choose(first: number, floor: number, reports: readonly Report[])
     for (const report of reports) {
       const slot = report[at] ?? null;
       if (slot === null) continue;
-      if (best !== null && best.round === slot.round) mustBeSame(best, slot);
+      if (best !== null && best.round === slot.round) assertSameValue(best, slot);
       if (best === null || slot.round > best.round) best = slot;
     }
     highest.push(best);
   }
-  const standing = withoutFalling(highest, floor);
-  if (standing === null) throw new ReportsContradict(`epochs decrease among one leader's values: ${words(highest)}`);
-  const change = standing.findIndex((slot) => slot?.entry.kind === EntryKind.membership);
-  if (change >= 0) standing.length = change + 1;
-  while (standing.length > 0 && standing.at(-1) === null) standing.pop();
-  let epoch = floor;
-  return standing.map((slot, at) => {
-    if (slot === null) return { epoch, index: first + at, kind: EntryKind.noop, data: nothing };
+  const monotonic = dropDecreasingEpochs(highest, minEpoch);
+  if (monotonic === null)
+    throw new ReportsContradict(`epochs decrease among one leader's values: ${formatSlots(highest)}`);
+  const change = monotonic.findIndex((slot) => slot?.entry.kind === EntryKind.membership);
+  if (change >= 0) monotonic.length = change + 1;
+  while (monotonic.length > 0 && monotonic.at(-1) === null) monotonic.pop();
+  let epoch = minEpoch;
+  return monotonic.map((slot, at) => {
+    if (slot === null) return { epoch, index: first + at, kind: EntryKind.noop, data: emptyData };
     epoch = slot.entry.epoch;
     return slot.entry;
   });
 }
 
-function words(slots: readonly (Accepted | null)[]): string {
+function formatSlots(slots: readonly (Accepted | null)[]): string {
   return slots
     .map((slot) => (slot === null ? "-" : `${slot.entry.epoch}/${slot.entry.index} of ${slot.round}`))
     .join(", ");
 }
 
-function mustBeSame(a: Accepted, b: Accepted): void {
+function assertSameValue(a: Accepted, b: Accepted): void {
   if (a.entry.epoch === b.entry.epoch && a.entry.kind === b.entry.kind && a.entry.data.length === b.entry.data.length) {
     return;
   }

@@ -18,10 +18,19 @@ const messages: readonly Message[] = [
   { type: "accept", session: 2, first: 7, decided: 6, entries: [command(3, 7, "abc"), three, noop(9, 9)] },
   { type: "accept", session: 2, first: 7, decided: 6, entries: [] },
   { type: "accepted", session: 4, held: 99 },
-  { type: "heartbeat", session: 1, toIncarnation: 8, beat: 77, sentAt: 1.5, decided: 12, answer: true, trusted: true },
+  {
+    type: "heartbeat",
+    session: 1,
+    toIncarnation: 8,
+    beat: 77,
+    sentAt: 1.5,
+    decided: 12,
+    wantsResponse: true,
+    trusted: true,
+  },
   { type: "heartbeatResponse", session: 1, beat: 77, sentAt: 1.5, promiseMs: 1000, held: 12, resumes: 15 },
   { type: "survey", first: 13 },
-  { type: "surveyResponse", asked: 10, granted: true },
+  { type: "surveyResponse", requestedRound: 10, granted: true },
   { type: "prepare", first: 13, transfer: true },
   {
     type: "promise",
@@ -37,7 +46,7 @@ const messages: readonly Message[] = [
       { entry: three, round: 8 },
     ],
   },
-  { type: "nack", asked: 9 },
+  { type: "nack", requestedRound: 9 },
   { type: "timeoutNow" },
   { type: "readRequest", token: 2 ** 50 },
   { type: "readResponse", token: 3, index: 12, ok: false },
@@ -106,8 +115,8 @@ describe("Paxos's messages", () => {
       [{ ...promise, from: 7, slots: [{ entry: hole, round: 2 }] }, /slot 7 of kind 4 .* round 2/],
       [{ ...promise, from: 6, slots: [{ entry: { ...hole, index: 6 }, round: 0 }] }, /slot 6 of kind 4/],
     ];
-    for (const [message, words] of wrong) {
-      assert.throws(() => decodeMessage(bytesOf(message)), words);
+    for (const [message, expected] of wrong) {
+      assert.throws(() => decodeMessage(bytesOf(message)), expected);
     }
     assert.throws(() => decodeMessage(bytesOf(messages[0] as Message, { incarnation: 0 })), /incarnation 0/);
     assert.throws(() => decodeMessage(bytesOf(messages[0] as Message, { round: 2 ** 53 - 1 })), /out of range/);
@@ -117,12 +126,12 @@ describe("Paxos's messages", () => {
   });
 
   it("can be peeked at", () => {
-    const peek = (message: Message): object => {
+    const inspect = (message: Message): object => {
       const { type, epoch, ...rest } = paxosPeek.message(bytesOf(message)) ?? { type: "", epoch: 0 };
       assert.deepEqual([type, epoch], [message.type, 9]);
       return Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== null && value !== 0));
     };
-    assert.deepEqual(messages.map(peek), [
+    assert.deepEqual(messages.map(inspect), [
       { lastEntry: 9 },
       { lastEntry: 6 },
       { holds: 99 },

@@ -16,12 +16,12 @@ import {
 
 const version = 1;
 /** No group gets here by holding elections; leaves room to go on counting. */
-const largestRound = 2 ** 52;
+const maxRound = 2 ** 52;
 const slotHeaderSize = 21;
 /** The most parts that one promise may come in. */
 const maxParts = 2 ** 16;
 
-function start(envelope: Envelope, type: Message["type"], flags: number, bodySize: number): ByteWriter {
+function writeHeader(envelope: Envelope, type: Message["type"], flags: number, bodySize: number): ByteWriter {
   const writer = new ByteWriter(headerSize + bodySize);
   writer.u8(version);
   writer.u8(typeNumbers[type]);
@@ -40,13 +40,18 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     case "accept":
       return encodeAccept(envelope, message);
     case "accepted": {
-      const writer = start(envelope, message.type, 0, 12);
+      const writer = writeHeader(envelope, message.type, 0, 12);
       writer.u32(message.session);
       writer.u53(message.held);
       return [writer.finish()];
     }
     case "heartbeat": {
-      const writer = start(envelope, message.type, (message.answer ? 1 : 0) | (message.trusted ? 2 : 0), 32);
+      const writer = writeHeader(
+        envelope,
+        message.type,
+        (message.wantsResponse ? 1 : 0) | (message.trusted ? 2 : 0),
+        32,
+      );
       writer.u32(message.session);
       writer.u32(message.toIncarnation);
       writer.u53(message.beat);
@@ -55,7 +60,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       return [writer.finish()];
     }
     case "heartbeatResponse": {
-      const writer = start(envelope, message.type, 0, 40);
+      const writer = writeHeader(envelope, message.type, 0, 40);
       writer.u32(message.session);
       writer.u53(message.beat);
       writer.f64(message.sentAt);
@@ -66,31 +71,31 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     }
     case "survey":
     case "prepare": {
-      const writer = start(envelope, message.type, message.type === "prepare" && message.transfer ? 1 : 0, 8);
+      const writer = writeHeader(envelope, message.type, message.type === "prepare" && message.transfer ? 1 : 0, 8);
       writer.u53(message.first);
       return [writer.finish()];
     }
     case "surveyResponse": {
-      const writer = start(envelope, message.type, message.granted ? 1 : 0, 8);
-      writer.u53(message.asked);
+      const writer = writeHeader(envelope, message.type, message.granted ? 1 : 0, 8);
+      writer.u53(message.requestedRound);
       return [writer.finish()];
     }
     case "promise":
       return encodePromise(envelope, message);
     case "nack": {
-      const writer = start(envelope, message.type, 0, 8);
-      writer.u53(message.asked);
+      const writer = writeHeader(envelope, message.type, 0, 8);
+      writer.u53(message.requestedRound);
       return [writer.finish()];
     }
     case "timeoutNow":
-      return [start(envelope, message.type, 0, 0).finish()];
+      return [writeHeader(envelope, message.type, 0, 0).finish()];
     case "readRequest": {
-      const writer = start(envelope, message.type, 0, 8);
+      const writer = writeHeader(envelope, message.type, 0, 8);
       writer.u53(message.token);
       return [writer.finish()];
     }
     case "readResponse": {
-      const writer = start(envelope, message.type, message.ok ? 1 : 0, 16);
+      const writer = writeHeader(envelope, message.type, message.ok ? 1 : 0, 16);
       writer.u53(message.token);
       writer.u53(message.index);
       return [writer.finish()];
@@ -100,7 +105,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
 
 function encodeAccept(envelope: Envelope, message: Accept): Uint8Array[] {
   const { entries } = message;
-  const writer = start(envelope, message.type, 0, 24 + entryHeaderSize * entries.length);
+  const writer = writeHeader(envelope, message.type, 0, 24 + entryHeaderSize * entries.length);
   writer.u32(message.session);
   writer.u53(message.first);
   writer.u53(message.decided);
@@ -109,7 +114,7 @@ function encodeAccept(envelope: Envelope, message: Accept): Uint8Array[] {
 
 function encodePromise(envelope: Envelope, message: PromiseMessage): Uint8Array[] {
   const { slots } = message;
-  const writer = start(envelope, message.type, 0, 40 + slotHeaderSize * slots.length);
+  const writer = writeHeader(envelope, message.type, 0, 40 + slotHeaderSize * slots.length);
   writer.u53(message.first);
   writer.u53(message.decided);
   writer.u32(message.reply);
@@ -132,19 +137,20 @@ function encodePromise(envelope: Envelope, message: PromiseMessage): Uint8Array[
 /** @throws DecodeError for anything a sound engine would not have sent. Entry data are views of `bytes`. */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);
-  const found = reader.u8();
-  if (found !== version) throw new DecodeError(`message version ${found} is not supported, expected ${version}`);
+  const actualVersion = reader.u8();
+  if (actualVersion !== version)
+    throw new DecodeError(`message version ${actualVersion} is not supported, expected ${version}`);
   const type = reader.u8();
   const flags = reader.u8();
-  const stance = reader.u8();
-  if (stance > 3) throw new DecodeError(`unknown sender flags ${stance}`);
+  const senderFlags = reader.u8();
+  if (senderFlags > 3) throw new DecodeError(`unknown sender flags ${senderFlags}`);
   const priority = reader.i32();
   const incarnation = reader.u32();
   if (incarnation === 0) throw new DecodeError("incarnation 0");
   const phase2 = reader.u16();
   const round = reader.u53();
-  if (round > largestRound) throw new DecodeError(`round ${round} is out of range`);
-  const [untrusted, stalled] = [(stance & 1) !== 0, (stance & 2) !== 0];
+  if (round > maxRound) throw new DecodeError(`round ${round} is out of range`);
+  const [untrusted, stalled] = [(senderFlags & 1) !== 0, (senderFlags & 2) !== 0];
   const envelope = { round, incarnation, priority, untrusted, stalled, phase2 };
   if (flags > (type === typeNumbers.heartbeat ? 3 : 1)) throw new DecodeError(`unknown flags ${flags}`);
   const message = decodeBody(reader, type, flags, round);
@@ -162,7 +168,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
     case typeNumbers.heartbeat:
       return {
         type: "heartbeat",
-        answer: flag,
+        wantsResponse: flag,
         trusted: (flags & 2) !== 0,
         session: reader.u32(),
         toIncarnation: reader.u32(),
@@ -183,13 +189,13 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
     case typeNumbers.survey:
       return { type: "survey", first: decodeFirst(reader) };
     case typeNumbers.surveyResponse:
-      return { type: "surveyResponse", granted: flag, asked: reader.u53() };
+      return { type: "surveyResponse", granted: flag, requestedRound: reader.u53() };
     case typeNumbers.prepare:
       return { type: "prepare", transfer: flag, first: decodeFirst(reader) };
     case typeNumbers.promise:
       return decodePromise(reader, round);
     case typeNumbers.nack:
-      return { type: "nack", asked: reader.u53() };
+      return { type: "nack", requestedRound: reader.u53() };
     case typeNumbers.timeoutNow:
       return { type: "timeoutNow" };
     case typeNumbers.readRequest:
@@ -212,7 +218,7 @@ function decodeAccept(reader: ByteReader, round: number): Accept {
   const first = decodeFirst(reader);
   const decided = reader.u53();
   const count = reader.u32();
-  if (count * entryHeaderSize > reader.left) throw new DecodeError(`${count} entries do not fit`);
+  if (count * entryHeaderSize > reader.remaining) throw new DecodeError(`${count} entries do not fit`);
   if (first + count > Number.MAX_SAFE_INTEGER) throw new DecodeError(`index ${first} is too large`);
   // Round 0 stands for a hole: what was accepted in it would count as nothing.
   if (round === 0) throw new DecodeError("round 0 cannot have a leader");
@@ -242,7 +248,7 @@ function decodePromise(reader: ByteReader, round: number): PromiseMessage {
   if (parts === 0 || parts > maxParts || part >= parts) throw new DecodeError(`part ${part} of ${parts}`);
   const from = reader.u53();
   const count = reader.u32();
-  if (count * slotHeaderSize > reader.left) throw new DecodeError(`${count} slots do not fit`);
+  if (count * slotHeaderSize > reader.remaining) throw new DecodeError(`${count} slots do not fit`);
   if (from < first || from + count > Number.MAX_SAFE_INTEGER)
     throw new DecodeError(`slots from ${from} on, ${first} asked`);
   const headers: { kind: EntryKind; epoch: number; round: number; size: number }[] = [];
@@ -274,8 +280,8 @@ function decodeEntry(reader: ByteReader, kind: EntryKind, epoch: number, index: 
   return { epoch, index, kind, data };
 }
 
-function entryKind(value: number, holes: boolean): EntryKind {
+function entryKind(value: number, allowHoles: boolean): EntryKind {
   if (value === EntryKind.command || value === EntryKind.membership || value === EntryKind.noop) return value;
-  if (holes && value === EntryKind.hole) return value;
+  if (allowHoles && value === EntryKind.hole) return value;
   throw new DecodeError(`unknown entry kind ${value}`);
 }

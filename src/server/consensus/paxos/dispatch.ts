@@ -4,12 +4,12 @@ import type { MemberId } from "../../../environment.ts";
 import { unreachable } from "../../../errors.ts";
 import { DecodeError } from "../bytes.ts";
 import { dropMessage } from "../common/dropped-messages.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { onReadRequest, onReadResponse } from "../common/reads.ts";
 import { isMember } from "../membership.ts";
 import { decodeMessage } from "./codec.ts";
-import { onSurvey, onSurveyResponse } from "./election.ts";
-import { hurryElection, mayCampaign } from "./eligibility.ts";
+import { onPreVote, onPreVoteResponse } from "./election.ts";
+import { canCampaign, scheduleEarlyElection } from "./eligibility.ts";
 import { onHeartbeat, onHeartbeatResponse } from "./heartbeat.ts";
 import type { Envelope, Message } from "./messages.ts";
 import { onNack, onPrepare, onPromise } from "./proposer.ts";
@@ -39,11 +39,11 @@ export function onMessage(s: PaxosState, from: MemberId, bytes: Uint8Array): voi
       `its flexibleQuorum.phase2 is ${envelope.phase2 || "none"}, here it is ${s.phase2 || "none"}`,
     );
   }
-  notePeer(s, from, envelope);
+  recordPeerState(s, from, envelope);
   if (!dispatch(s, from, envelope, message)) s.dropped++;
 }
 
-function notePeer(s: PaxosState, from: MemberId, envelope: Envelope): void {
+function recordPeerState(s: PaxosState, from: MemberId, envelope: Envelope): void {
   const { priority } = envelope;
   if (s.priorities.get(from) !== priority && isMember(s.membership, from)) s.priorities.set(from, priority);
   const p = s.lead?.progress.get(from);
@@ -59,7 +59,7 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
     case "heartbeat":
       return onHeartbeat(s, from, round, m);
     case "survey":
-      onSurvey(s, from, envelope, m.first);
+      onPreVote(s, from, envelope, m.first);
       return true;
     case "prepare":
       onPrepare(s, from, envelope, m);
@@ -81,8 +81,8 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
       return unreachable(m, "message");
   }
   if (round > s.round) return onHigherRound(s, from, round);
-  if (m.type === "surveyResponse") return onSurveyResponse(s, from, m.asked, m.granted);
-  if (m.type === "nack") return onNack(s, from, m.asked);
+  if (m.type === "surveyResponse") return onPreVoteResponse(s, from, m.requestedRound, m.granted);
+  if (m.type === "nack") return onNack(s, from, m.requestedRound);
   if (round < s.round) return false;
   switch (m.type) {
     case "accepted":
@@ -104,7 +104,7 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
 function onHigherRound(s: PaxosState, from: MemberId, round: number): boolean {
   if (!isMember(s.membership, from) && !isMember(s.memberships.active, from)) return false;
   const wasDeposed = s.lead !== null && s.lead.transfer === null;
-  becomeFollower(s, round, 0n, `${name(from)} promised round ${round}`);
-  if (wasDeposed && mayCampaign(s)) hurryElection(s, 0);
+  becomeFollower(s, round, 0n, `${formatId(from)} promised round ${round}`);
+  if (wasDeposed && canCampaign(s)) scheduleEarlyElection(s, 0);
   return true;
 }

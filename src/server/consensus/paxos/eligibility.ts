@@ -3,28 +3,28 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { hearsQuorum } from "../common/peer-health.ts";
+import { isQuorumActive } from "../common/peer-health.ts";
 import { ascending, isVoter } from "../membership.ts";
 import type { PaxosState } from "./state.ts";
 
 /** Elections ahead of the timeout that follow one loss of a leader; after them, timeouts decide. */
-export const maxEarlyTries = 3;
+export const maxEarlyAttempts = 3;
 
 /** Whether this member could be leader: it votes or is needed, and its disk can be relied on. */
-export function mayCampaign(s: PaxosState): boolean {
-  return (s.memberships.mayStand(s.id, s.decided) || isNeeded(s)) && !s.untrusted && !s.diskStalled;
+export function canCampaign(s: PaxosState): boolean {
+  return (s.memberships.canCampaign(s.id, s.decided) || isNeededToFinishChange(s)) && !s.untrusted && !s.diskStalled;
 }
 
 /**
  * Whether this member votes no more, but knows of nothing decided by those that took over. They may not even know that
  * they vote: a proposer need not be an acceptor, so it brings them forward, and gives up when they have decided something.
  */
-function isNeeded(s: PaxosState): boolean {
+function isNeededToFinishChange(s: PaxosState): boolean {
   return s.membership.voters.length > 0 && s.decided === s.changedAt;
 }
 
 /** Whether this member's promise to a leader forbids it to help elect `candidate` now. */
-export function isPromised(s: PaxosState, candidate: MemberId): boolean {
+export function isBlockedByLease(s: PaxosState, candidate: MemberId): boolean {
   return s.now < s.promiseUntil && candidate !== s.promisee;
 }
 
@@ -36,9 +36,9 @@ export function isPromised(s: PaxosState, candidate: MemberId): boolean {
  * whose links are whole, still refuse. That step is safe only where nobody relies on the refusal: the promise behind
  * lease reads (../common/reads.ts) is kept to its end, whatever became of the link, and over a restart.
  */
-export function isBound(s: PaxosState, candidate: MemberId): boolean {
-  if (isPromised(s, candidate)) return true;
-  if (s.lead !== null) return hearsQuorum(s, s.lead);
+export function isBoundToLeader(s: PaxosState, candidate: MemberId): boolean {
+  if (isBlockedByLease(s, candidate)) return true;
+  if (s.lead !== null) return isQuorumActive(s, s.lead);
   // Its own leader asks: it has resigned.
   if (s.leader === 0n || s.leader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.leaderContact + s.options.electionTimeoutMs;
@@ -48,9 +48,9 @@ export function isBound(s: PaxosState, candidate: MemberId): boolean {
  * Whether this member prepares a round and parts of promises are coming in. All that was accepted may take longer than an
  * election timeout on a slow link: who began anew then would be told all of it again, behind the rest, and never lead.
  */
-export function isBeingTold({ candidacy, now, options }: PaxosState): boolean {
+export function isReceivingPromise({ candidacy, now, options }: PaxosState): boolean {
   if (candidacy === null) return false;
-  return [...candidacy.asked].some((id) => candidacy.isTelling(id, now, options.electionTimeoutMs));
+  return [...candidacy.contacted].some((id) => candidacy.isReceivingPromise(id, now, options.electionTimeoutMs));
 }
 
 /**
@@ -59,14 +59,14 @@ export function isBeingTold({ candidacy, now, options }: PaxosState): boolean {
  * the link may not hold at once. Without a leader for long, others pass all the same: perhaps only they are heard by enough, or
  * all hold as much.
  */
-export function leadsSooner(s: PaxosState, first: number): boolean {
+export function rejectLaggingCandidate(s: PaxosState, first: number): boolean {
   const { log, decided, options } = s;
-  if (first > log.lastIndex || !mayCampaign(s)) return false;
+  if (first > log.lastIndex || !canCampaign(s)) return false;
   const inOneMessage = log.sliceBytes(first, options.maxMessageBytes).at(-1)?.index ?? 0;
   if (inOneMessage >= decided && log.bytesFrom(first) <= 1.5 * options.maxInflightBytes) return false;
   // All must let it pass at the same time in the end: each counts from the last leader, and goes on letting pass.
-  s.keptBack++;
-  return s.keptBack <= 3;
+  s.lagRejections++;
+  return s.lagRejections <= 3;
 }
 
 /** Whom a proposer has to ask, sorted: who votes now, and who will if the newest change in its log was chosen. */
@@ -78,7 +78,7 @@ export function electorate(s: PaxosState): readonly MemberId[] {
 }
 
 /** Whether a peer goes first where both could stand. */
-export function goesBefore(s: PaxosState, peer: MemberId): boolean {
+export function hasPrecedence(s: PaxosState, peer: MemberId): boolean {
   const own = s.options.priority;
   const priority = s.priorities.get(peer) ?? own;
   return priority > own || (priority === own && peer < s.id);
@@ -88,14 +88,14 @@ export function goesBefore(s: PaxosState, peer: MemberId): boolean {
  * Plans an election ahead of the timeout. Members wait for different times, the preferred and then the lower ids less,
  * so that they do not get into each other's way.
  */
-export function hurryElection(s: PaxosState, delayMs: number): void {
-  if (s.earlyAt !== null || s.earlyTries >= maxEarlyTries || !mayCampaign(s)) return;
+export function scheduleEarlyElection(s: PaxosState, delayMs: number): void {
+  if (s.earlyElectionAt !== null || s.earlyAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
   const rivals = electorate(s).filter((id) => id !== s.leader && id !== s.id);
   // Who does not vote goes last.
   const rank =
-    rivals.filter((id) => goesBefore(s, id)).length + (isVoter(s.membership, s.id) ? 0 : s.membership.voters.length);
+    rivals.filter((id) => hasPrecedence(s, id)).length + (isVoter(s.membership, s.id) ? 0 : s.membership.voters.length);
   const slot = s.options.heartbeatIntervalMs / 5;
   // A promise comes first; the others' ends a little later than one's own.
-  const free = isPromised(s, s.id) ? s.promiseUntil + slot / 2 : s.now;
-  s.earlyAt = Math.max(s.now + delayMs, free) + slot * rank + s.random.between(0, slot / 4);
+  const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + slot / 2 : s.now;
+  s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + slot * rank + s.random.between(0, slot / 4);
 }

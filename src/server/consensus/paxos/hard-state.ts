@@ -71,12 +71,13 @@ export function decodeHardState(bytes: Uint8Array): HardState {
   const promiseMs = reader.u32();
   const size = reader.u16();
   const count = reader.u32();
-  if (count * runSize !== reader.left) throw new DecodeError(`engine state with ${count} runs in ${reader.left} bytes`);
+  if (count * runSize !== reader.remaining)
+    throw new DecodeError(`engine state with ${count} runs in ${reader.remaining} bytes`);
   const runs: Run[] = [];
   for (let at = 0; at < count; at++) {
     const run = { from: reader.u53(), round: reader.u53() };
-    const before = runs.at(-1);
-    if (run.round > round || (before !== undefined && (before.from >= run.from || before.round === run.round))) {
+    const previous = runs.at(-1);
+    if (run.round > round || (previous !== undefined && (previous.from >= run.from || previous.round === run.round))) {
       throw new DecodeError(`engine state with a run from ${run.from} of round ${run.round}: promised is ${round}`);
     }
     runs.push(run);

@@ -6,14 +6,14 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "../common/format-id.ts";
-import { admitResponse } from "../common/peer-health.ts";
+import { formatId } from "../common/format-id.ts";
+import { acceptResponse } from "../common/peer-health.ts";
 import { confirmReads } from "../common/reads.ts";
-import { heldIn, learnDecided, resumesIn } from "./acceptor.ts";
+import { firstSlotAfterGap, lastHeldSlot, learnDecided } from "./acceptor.ts";
 import type { Heartbeat, HeartbeatResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
-import { hearLeader } from "./role.ts";
-import { sendAgain, sendEmptyAccept } from "./sending.ts";
+import { onLeaderMessage } from "./role.ts";
+import { retransmit, sendEmptyAccept } from "./sending.ts";
 import type { PaxosState } from "./state.ts";
 
 // The leader's side.
@@ -30,25 +30,25 @@ export function onHeartbeatResponse(
   if (lead === null || p === undefined) return false;
   // Nobody can hold more of this leader's values than there are.
   if (m.beat > lead.heartbeatRound || m.sentAt > s.now || m.held > s.log.lastIndex) return false;
-  if (!admitResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
+  if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.beat);
   // The drift allowed for is that of this member's own election timeout: of a longer promise no more counts.
   const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
   if (promiseMs > 0) p.promisedUntil = Math.max(p.promisedUntil, m.sentAt + promiseMs);
-  noteHeld(s, p, m);
+  updatePeerProgress(s, p, m);
   confirmReads(s, lead);
   return true;
 }
 
-function noteHeld(s: PaxosState, p: Progress, { beat, held, resumes }: HeartbeatResponse): void {
+function updatePeerProgress(s: PaxosState, p: Progress, { beat, held, resumes }: HeartbeatResponse): void {
   if (p.state === "probe" || (p.state === "snapshot" && held >= p.snapshotIndex)) {
     if (held < p.matchBefore && !p.lostData && p.match === 0) {
       p.lostData = true;
       s.notice(
         "warn",
-        `${name(p.id)} came back without entries it had acknowledged: its disk was wiped or rolled back`,
+        `${formatId(p.id)} came back without entries it had acknowledged: its disk was wiped or rolled back`,
         {
-          peer: name(p.id),
+          peer: formatId(p.id),
           acknowledged: p.matchBefore,
           held,
         },
@@ -59,11 +59,12 @@ function noteHeld(s: PaxosState, p: Progress, { beat, held, resumes }: Heartbeat
     return;
   }
   if (p.state === "snapshot") return;
-  const { watch } = p;
-  if (watch !== null && beat >= watch.beat) {
-    p.watch = null;
+  const { lossCheck } = p;
+  if (lossCheck !== null && beat >= lossCheck.beat) {
+    p.lossCheck = null;
     const from = Math.max(held, p.match) + 1;
-    if (from < watch.next) sendAgain(s, p, from, Math.min(resumes > held ? resumes : watch.next, watch.next) - 1);
+    if (from < lossCheck.next)
+      retransmit(s, p, from, Math.min(resumes > held ? resumes : lossCheck.next, lossCheck.next) - 1);
   }
   // It held this at the answer before, and its acknowledgement has not come.
   if (p.heldHint > p.match) sendEmptyAccept(s, p);
@@ -75,23 +76,23 @@ function noteHeld(s: PaxosState, p: Progress, { beat, held, resumes }: Heartbeat
 export function onHeartbeat(s: PaxosState, from: MemberId, round: number, m: Heartbeat): boolean {
   if (round < s.round) {
     // The round in the answer tells the sender that its time is over, or frees this member if it is ahead alone.
-    s.send(from, { type: "nack", asked: round });
+    s.send(from, { type: "nack", requestedRound: round });
     return true;
   }
-  if (!hearLeader(s, from, round)) return false;
+  if (!onLeaderMessage(s, from, round)) return false;
   learnDecided(s, m.decided);
   if (m.trusted && s.untrusted && m.toIncarnation === s.incarnation) {
     s.untrusted = false;
     s.saveState();
-    s.notice("info", `${name(from)} has brought this member up to date: it can vote again`, {});
+    s.notice("info", `${formatId(from)} has brought this member up to date: it can vote again`, {});
   }
-  if (!m.answer) return true;
+  if (!m.wantsResponse) return true;
   const promiseMs = s.givenPromiseMs;
   if (promiseMs > 0) {
     s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);
     s.promisee = from;
   }
-  const [held, resumes] = [heldIn(s, round), resumesIn(s, round)];
+  const [held, resumes] = [lastHeldSlot(s, round), firstSlotAfterGap(s, round)];
   const { session, beat, sentAt } = m;
   s.send(from, { type: "heartbeatResponse", session, beat, sentAt, promiseMs, held, resumes });
   return true;

@@ -3,11 +3,11 @@
  * messages.ts. Read in place, without a reader's objects: a simulation does it twice for every message.
  */
 import { DecodeError } from "../bytes.ts";
-import type { EnginePeek, PeekedMessage, PeekedState } from "../inspect.ts";
+import type { EngineInspector, InspectedMessage, InspectedState } from "../inspect.ts";
 import { decodeHardState } from "./hard-state.ts";
 import { headerSize, type Message, typeNumbers } from "./messages.ts";
 
-const roundAt = 14;
+const roundOffset = 14;
 
 /** Up to the end of the last field that is read here. */
 const bodySizes: { readonly [T in Message["type"]]?: number } = {
@@ -36,30 +36,30 @@ function u53(bytes: Uint8Array, at: number): number {
   return u32(bytes, at) + u32(bytes, at + 4) * 4294967296;
 }
 
-function peekMessage(bytes: Uint8Array): PeekedMessage | null {
+function peekMessage(bytes: Uint8Array): InspectedMessage | null {
   const layout = layouts[bytes[1] ?? 0];
   if (layout === undefined || bytes.length < layout.size) return null;
   const { type } = layout;
-  const epoch = u53(bytes, roundAt);
+  const epoch = u53(bytes, roundOffset);
   const body = headerSize;
-  const said = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
+  const base = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
   switch (type) {
     case "accept":
-      return { ...said, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 20) - 1 };
+      return { ...base, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 20) - 1 };
     case "accepted":
-      return { ...said, holds: u53(bytes, body + 4) };
+      return { ...base, holds: u53(bytes, body + 4) };
     case "heartbeatResponse":
-      return { ...said, promiseMs: u32(bytes, body + 20) };
+      return { ...base, promiseMs: u32(bytes, body + 20) };
     case "prepare":
-      return { ...said, vote: "sender" };
+      return { ...base, vote: "sender" };
     case "promise":
-      return { ...said, vote: "receiver" };
+      return { ...base, vote: "receiver" };
     default:
-      return said;
+      return base;
   }
 }
 
-function peekState(bytes: Uint8Array): PeekedState | null {
+function peekState(bytes: Uint8Array): InspectedState | null {
   try {
     const { round, proposer, promiseMs } = decodeHardState(bytes);
     return { epoch: round, vote: proposer, promiseMs };
@@ -69,4 +69,4 @@ function peekState(bytes: Uint8Array): PeekedState | null {
   }
 }
 
-export const paxosPeek: EnginePeek = { message: peekMessage, state: peekState };
+export const paxosPeek: EngineInspector = { message: peekMessage, state: peekState };

@@ -4,15 +4,15 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { BaseBefore, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
-import { heldIn } from "./acceptor.ts";
+import { BasePreviousState, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
+import { lastHeldSlot } from "./acceptor.ts";
 import type { PaxosState } from "./state.ts";
 
-export class Before extends BaseBefore {
+export class PreviousState extends BasePreviousState {
   proposer: MemberId = 0n;
 
-  override remember(s: PaxosState): void {
-    super.remember(s);
+  override capture(s: PaxosState): void {
+    super.capture(s);
     this.proposer = s.proposer;
   }
 }
@@ -30,7 +30,7 @@ export function checkBasic(s: PaxosState): void {
   }
   if (lead === null) return;
   must(lead.noopIndex <= log.lastIndex + lead.waiting.length, "the leader's first own value is missing", s);
-  must(heldIn(s, s.round) === log.lastIndex, "a leader has open slots that it did not propose", s);
+  must(lastHeldSlot(s, s.round) === log.lastIndex, "a leader has open slots that it did not propose", s);
   must(lead.waiting.length === 0 || s.memberships.activeIndex === log.lastIndex, "values wait for no change", s);
   must(
     s.memberships.activeIndex <= s.decided || s.memberships.activeIndex === log.lastIndex,
@@ -39,7 +39,7 @@ export function checkBasic(s: PaxosState): void {
   );
 }
 
-export function checkChange(before: Before, s: PaxosState): void {
+export function checkChange(before: PreviousState, s: PaxosState): void {
   checkCommonChange(before, s);
   if (s.round !== before.epoch) return;
   must(before.proposer === 0n || s.proposer === before.proposer, "one round promised to two", s);

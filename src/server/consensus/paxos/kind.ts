@@ -9,7 +9,7 @@ export const paxosKind: EngineKind = {
   name: "paxos",
   create: (options, start, now) => new Paxos(options, start, now),
   genesis,
-  peek: paxosPeek,
+  inspector: paxosPeek,
   acceptedEpochs,
   flexibleQuorums: true,
 };

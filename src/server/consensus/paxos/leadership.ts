@@ -10,7 +10,7 @@ import { append, replaceOpen } from "./acceptor.ts";
 import type { PromiseReport } from "./candidacy.ts";
 import { Progress } from "./progress.ts";
 import { setLeader } from "./role.ts";
-import { startBeat } from "./sending.ts";
+import { startHeartbeatRound } from "./sending.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
 /** Bytes that a value counts against `maxUncommittedBytes`. */
@@ -34,7 +34,7 @@ export function becomeLeader(
   );
   s.role = "leader";
   s.candidacy = null;
-  s.earlyAt = null;
+  s.earlyElectionAt = null;
   const lead: Leadership = {
     progress: new Map(),
     noopIndex: s.log.lastIndex + 1,
@@ -64,7 +64,7 @@ export function becomeLeader(
   }
   proposeOwn(s, lead, EntryKind.noop, new Uint8Array(0));
   lead.acceptWrite = s.barrier;
-  startBeat(s, lead, true);
+  startHeartbeatRound(s, lead, true);
 }
 
 /**
@@ -74,13 +74,13 @@ export function becomeLeader(
 export function proposeOwn(s: PaxosState, lead: Leadership, kind: EntryKind, data: Uint8Array): Entry {
   const entry: Entry = { epoch: s.round, index: s.log.lastIndex + lead.waiting.length + 1, kind, data };
   lead.uncommittedBytes += costOf(data);
-  if (isChanging(s)) lead.waiting.push(entry);
+  if (hasPendingChange(s)) lead.waiting.push(entry);
   else acceptOwn(s, entry);
   return entry;
 }
 
 /** Whether a change of membership is proposed and not decided. */
-export function isChanging(s: PaxosState): boolean {
+export function hasPendingChange(s: PaxosState): boolean {
   return s.memberships.activeIndex > s.decided;
 }
 
@@ -95,7 +95,7 @@ function acceptOwn(s: PaxosState, entry: Entry): void {
   if (entry.index !== s.log.lastIndex + 1) {
     throw new InvariantViolation(`slot ${entry.index} is to be proposed behind slot ${s.log.lastIndex}`);
   }
-  if (s.ballots.goOn(entry.index, s.round)) s.saveState();
+  if (s.ballots.extend(entry.index, s.round)) s.saveState();
   append(s, entry);
 }
 

@@ -4,13 +4,13 @@ import { describe, it } from "node:test";
 import { createMembership } from "../membership.ts";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { paxosKind } from "./kind.ts";
-import { change, command, ofType, reported, Solo } from "./testing/harness.ts";
+import { change, command, ofType, PaxosHarness, reported } from "./testing/harness.ts";
 
 function cluster(options: Partial<ClusterOptions> = {}): Cluster {
   return new Cluster(paxosKind, { seed: 7, voters: [1n, 2n, 3n], ...options });
 }
 
-const text = (words: string): Uint8Array => new TextEncoder().encode(words);
+const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
 describe("membership", () => {
   it("everybody is replaced in one step, and writes go on", () => {
@@ -50,91 +50,91 @@ describe("membership", () => {
   });
 
   it("nothing is proposed behind a change that is not decided; proposals have their slots already", () => {
-    const solo = new Solo();
-    solo.settle();
-    const reconfigured = solo.step({
+    const harness = new PaxosHarness();
+    harness.settle();
+    const reconfigured = harness.step({
       type: "reconfigure",
       id: 5,
       change: { set: [{ id: 4n, role: "voter" }], remove: [] },
       context: new Uint8Array(0),
     });
-    const proposed = solo.propose("later");
+    const proposed = harness.propose("later");
     assert.deepEqual([reconfigured.accepted[0]?.index, proposed.accepted[0]?.index], [3, 5]);
-    assert.equal(solo.engine.status.lastIndex, 3);
-    const refused = solo.step({
+    assert.equal(harness.engine.status.lastIndex, 3);
+    const refused = harness.step({
       type: "reconfigure",
       id: 6,
       change: { set: [], remove: [3n] },
       context: new Uint8Array(0),
     });
     assert.equal(refused.refused[0]?.reason, "change in progress");
-    solo.sync();
+    harness.sync();
     // Decided by the old ones: two of three, although they are no quorum of four.
-    solo.accepted(2n, 3);
-    assert.deepEqual([solo.engine.status.commit, solo.slots.slice(2)], [3, ["=2/4", "2/5"]]);
-    solo.sync();
-    solo.accepted(2n, 5);
-    assert.equal(solo.engine.status.commit, 3);
-    solo.accepted(3n, 5);
-    assert.equal(solo.engine.status.commit, 5);
+    harness.accepted(2n, 3);
+    assert.deepEqual([harness.engine.status.commit, harness.slots.slice(2)], [3, ["=2/4", "2/5"]]);
+    harness.sync();
+    harness.accepted(2n, 5);
+    assert.equal(harness.engine.status.commit, 3);
+    harness.accepted(3n, 5);
+    assert.equal(harness.engine.status.commit, 5);
   });
 
   it("a leader that finds a change needs the promises of those it brings, too", () => {
     const others = change(1, 2, createMembership([1n, 4n, 5n]));
-    const solo = new Solo();
-    solo.stand();
-    solo.sync();
-    const effects = solo.promise(2n, { slots: [reported(others, 1), reported(command(1, 3), 1)] });
-    assert.equal(solo.engine.status.role, "candidate");
+    const harness = new PaxosHarness();
+    harness.campaign();
+    harness.sync();
+    const effects = harness.promise(2n, { slots: [reported(others, 1), reported(command(1, 3), 1)] });
+    assert.equal(harness.engine.status.role, "candidate");
     assert.deepEqual(
       ofType(effects.sent, "prepare").map(({ to }) => to),
       [4n, 5n],
     );
-    solo.promise(5n);
-    assert.equal(solo.engine.status.role, "leader");
+    harness.promise(5n);
+    assert.equal(harness.engine.status.role, "leader");
     // What is behind a change that is not decided was proposed by nobody who could have had it chosen.
-    assert.deepEqual(solo.slots, ["+1/2"]);
-    solo.sync();
-    const decided = solo.accepted(2n, 2);
-    assert.deepEqual([decided.committed.at(-1)?.index, solo.slots], [2, ["+1/2", "=2/3"]]);
+    assert.deepEqual(harness.slots, ["+1/2"]);
+    harness.sync();
+    const decided = harness.accepted(2n, 2);
+    assert.deepEqual([decided.committed.at(-1)?.index, harness.slots], [2, ["+1/2", "=2/3"]]);
   });
 
   it("a proposer that learns of newer members begins again: its promises may be older than the change", () => {
     const others = change(1, 2, createMembership([1n, 4n, 5n]));
-    const solo = new Solo({ slots: [[1, 1]] });
-    solo.stand();
-    solo.sync();
-    const { epoch } = solo.engine.status;
-    solo.promise(2n, { decided: 2, slots: [reported(others, 0)] });
+    const harness = new PaxosHarness({ slots: [[1, 1]] });
+    harness.campaign();
+    harness.sync();
+    const { epoch } = harness.engine.status;
+    harness.promise(2n, { decided: 2, slots: [reported(others, 0)] });
     assert.deepEqual(
-      [solo.engine.status.role, solo.engine.status.membership],
+      [harness.engine.status.role, harness.engine.status.membership],
       ["follower", createMembership([1n, 4n, 5n])],
     );
-    const surveyed = solo.tick(200).sent;
+    const surveyed = harness.tick(200).sent;
     assert.deepEqual(
       ofType(surveyed, "survey").map(({ to }) => to),
       [4n, 5n],
     );
-    solo.receive(4n, { type: "surveyResponse", asked: epoch + 1, granted: true });
-    assert.equal(solo.engine.status.epoch, epoch + 1);
+    harness.receive(4n, { type: "surveyResponse", requestedRound: epoch + 1, granted: true });
+    assert.equal(harness.engine.status.epoch, epoch + 1);
   });
 
   it("a removed member does not learn of it before those that stay have decided something", () => {
-    const solo = new Solo();
-    solo.settle();
-    solo.step({ type: "reconfigure", id: 5, change: { set: [], remove: [3n] }, context: new Uint8Array(0) });
-    solo.sync();
-    const told = (): number[] => {
-      const sent = solo.tick(120).sent;
+    const harness = new PaxosHarness();
+    harness.settle();
+    harness.step({ type: "reconfigure", id: 5, change: { set: [], remove: [3n] }, context: new Uint8Array(0) });
+    harness.sync();
+    const decidedSentToRemoved = (): number[] => {
+      const sent = harness.tick(120).sent;
       return ofType(sent, "heartbeat")
         .filter(({ to }) => to === 3n)
         .map(({ message }) => message.decided);
     };
-    solo.accepted(2n, 3);
-    assert.deepEqual([solo.engine.status.commit, told()], [3, [2]]);
-    solo.sync();
-    solo.accepted(2n, 4);
-    assert.deepEqual([solo.engine.status.commit, told()], [4, [4]]);
+    harness.accepted(2n, 3);
+    assert.deepEqual([harness.engine.status.commit, decidedSentToRemoved()], [3, [2]]);
+    harness.sync();
+    harness.accepted(2n, 4);
+    assert.deepEqual([harness.engine.status.commit, decidedSentToRemoved()], [4, [4]]);
   });
 
   it("who is voted out brings those forward who do not know that they vote", () => {

@@ -68,7 +68,7 @@ export interface Heartbeat {
   readonly sentAt: number;
   /** As in `Accept`. */
   readonly decided: number;
-  readonly answer: boolean;
+  readonly wantsResponse: boolean;
   /** The receiver, in the incarnation named, has again everything it ever acknowledged. */
   readonly trusted: boolean;
 }
@@ -125,11 +125,11 @@ export type Message =
   | HeartbeatResponse
   /** Would you promise, if I prepared the round after mine from slot `first` on? */
   | { readonly type: "survey"; readonly first: number }
-  | { readonly type: "surveyResponse"; readonly asked: number; readonly granted: boolean }
+  | { readonly type: "surveyResponse"; readonly requestedRound: number; readonly granted: boolean }
   | Prepare
   | PromiseMessage
   /** No promise in round `asked`. The sender's own round is in the envelope. */
-  | { readonly type: "nack"; readonly asked: number }
+  | { readonly type: "nack"; readonly requestedRound: number }
   | { readonly type: "timeoutNow" }
   | { readonly type: "readRequest"; readonly token: number }
   | { readonly type: "readResponse"; readonly token: number; readonly index: number; readonly ok: boolean };

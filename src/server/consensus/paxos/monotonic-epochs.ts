@@ -21,28 +21,28 @@ export interface Accepted {
  * @param floor epoch of the last decided entry before them.
  * @returns null if two of one round fall: what no leader proposes.
  */
-export function withoutFalling(slots: readonly (Accepted | null)[], floor: number): (Accepted | null)[] | null {
+export function dropDecreasingEpochs(slots: readonly (Accepted | null)[], floor: number): (Accepted | null)[] | null {
   const result: (Accepted | null)[] = [];
   /** Places in `result` that hold a value, ascending in index and epoch. */
-  const standing: number[] = [];
+  const retained: number[] = [];
   for (const slot of slots) {
     result.push(null);
     if (slot === null || slot.entry.epoch < floor) continue;
-    let stands = true;
-    while (stands && standing.length > 0) {
-      const place = standing.at(-1) as number;
-      const before = result[place] as Accepted;
-      if (before.entry.epoch <= slot.entry.epoch) break;
-      if (before.round === slot.round) return null;
-      if (before.round > slot.round) {
-        stands = false;
+    let keep = true;
+    while (keep && retained.length > 0) {
+      const position = retained.at(-1) as number;
+      const previous = result[position] as Accepted;
+      if (previous.entry.epoch <= slot.entry.epoch) break;
+      if (previous.round === slot.round) return null;
+      if (previous.round > slot.round) {
+        keep = false;
       } else {
-        result[place] = null;
-        standing.pop();
+        result[position] = null;
+        retained.pop();
       }
     }
-    if (!stands) continue;
-    standing.push(result.length - 1);
+    if (!keep) continue;
+    retained.push(result.length - 1);
     result[result.length - 1] = slot;
   }
   return result;

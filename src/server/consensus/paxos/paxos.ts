@@ -25,30 +25,30 @@
 import type { MemberId } from "../../../environment.ts";
 import { BaseEngine, type Protocol, restoreState } from "../common/base-engine.ts";
 import { type Sender, sendPaced } from "../common/pacing.ts";
-import { blockedByStalledPeers, hearsQuorum } from "../common/peer-health.ts";
+import { blockedByStalledPeers, isQuorumActive } from "../common/peer-health.ts";
 import { readsNeedRound } from "../common/reads.ts";
 import { isOnlyVoter } from "../common/state.ts";
-import { preferOther, tickTransfer } from "../common/transfer.ts";
+import { maybeTransferToPreferred, tickTransfer } from "../common/transfer.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
 import { isVoter } from "../membership.ts";
-import { drawConsequences } from "./after-step.ts";
+import { afterStep } from "./after-step.ts";
 import { onMessage } from "./dispatch.ts";
 import { onLeaderLinkLost, tickElection } from "./election.ts";
-import { hurryElection } from "./eligibility.ts";
-import { Before, checkBasic, checkChange } from "./invariants.ts";
-import { isChanging, proposeOwn } from "./leadership.ts";
+import { scheduleEarlyElection } from "./eligibility.ts";
+import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
+import { hasPendingChange, proposeOwn } from "./leadership.ts";
 import { checkPaxosOptions } from "./options.ts";
 import type { Progress } from "./progress.ts";
 import { onPromiseDurable } from "./proposer.ts";
-import { dismissDeparted, proposeMembership } from "./reconfiguration.ts";
-import { countDecided, sendAcknowledgement } from "./replication.ts";
-import { becomeFollower, drawElectionTimeout } from "./role.ts";
-import { sendHeartbeat, sendValues, startBeat, toldTo } from "./sending.ts";
+import { dropRemovedPeers, proposeMembership } from "./reconfiguration.ts";
+import { maybeDecide, sendAcknowledgement } from "./replication.ts";
+import { becomeFollower, resetElectionTimeout } from "./role.ts";
+import { decidedIndexFor, sendHeartbeat, sendValues, startHeartbeatRound } from "./sending.ts";
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
 import { type Leadership, PaxosState } from "./state.ts";
 import { resign } from "./transfer.ts";
 
-const protocol: Protocol<PaxosState, Leadership, Before> = {
+const protocol: Protocol<PaxosState, Leadership, PreviousState> = {
   onMessage,
   // After a restart, a new leader must send all slots above the saved `decided` again, or a snapshot if they are trimmed.
   onTrimmed: (s) => s.saveState(),
@@ -59,11 +59,11 @@ const protocol: Protocol<PaxosState, Leadership, Before> = {
   onLinkUp,
   tickElection,
   tickLeader,
-  afterGap,
+  afterPause,
   resign,
   propose: proposeOwn,
   proposeMembership,
-  drawConsequences,
+  afterStep,
   checkBasic,
   checkChange,
   sendAcknowledgement,
@@ -71,7 +71,7 @@ const protocol: Protocol<PaxosState, Leadership, Before> = {
   wakeTime,
 };
 
-export class Paxos extends BaseEngine<PaxosState, Leadership, Before> {
+export class Paxos extends BaseEngine<PaxosState, Leadership, PreviousState> {
   /**
    * @param start what the storage recovered.
    * @param now as in `step`.
@@ -80,45 +80,45 @@ export class Paxos extends BaseEngine<PaxosState, Leadership, Before> {
   constructor(options: EngineOptions, start: EngineStart, now: number) {
     checkPaxosOptions(options);
     const s = restoreState(() => new PaxosState(options, start, now));
-    drawElectionTimeout(s);
+    resetElectionTimeout(s);
     // A single voter need not wait for the election timeout.
     if (isOnlyVoter(s)) s.electionDeadline = now;
-    super(protocol, s, new Before());
+    super(protocol, s, new PreviousState());
   }
 }
 
 /** When a notice or an early election is due; one that waits for a running candidacy has no time of its own. */
 function wakeTime(s: PaxosState): number | null {
   if (s.lead !== null) return s.lead.noticeAt;
-  return s.earlyAt !== null && s.earlyAt > s.now && s.role !== "candidate" ? s.earlyAt : null;
+  return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
 }
 
-function afterGap(s: PaxosState): void {
+function afterPause(s: PaxosState): void {
   if (s.lead === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
   else heartbeat(s, s.lead);
 }
 
 function tickLeader(s: PaxosState, lead: Leadership): void {
-  if (!hearsQuorum(s, lead)) {
+  if (!isQuorumActive(s, lead)) {
     const { electionTimeoutMs } = s.options;
     return becomeFollower(s, s.round, 0n, `no response from a quorum for ${electionTimeoutMs} ms`);
   }
   if (blockedByStalledPeers(s, lead)) return resign(s, lead, "too many reachable peers have stalled disks");
   tickTransfer(s, lead);
-  dismissDeparted(s, lead);
+  dropRemovedPeers(s, lead);
   if (s.now < lead.nextHeartbeat) return;
-  preferOther(s, lead, isChanging(s));
+  maybeTransferToPreferred(s, lead, hasPendingChange(s));
   heartbeat(s, lead);
 }
 
 function heartbeat(s: PaxosState, lead: Leadership): void {
   lead.nextHeartbeat = s.now + s.options.heartbeatIntervalMs;
-  startBeat(s, lead, true);
+  startHeartbeatRound(s, lead, true);
 }
 
 function onDurable(s: PaxosState): void {
   onPromiseDurable(s);
-  if (s.lead !== null) countDecided(s, s.lead);
+  if (s.lead !== null) maybeDecide(s, s.lead);
 }
 
 function onLinkLost(s: PaxosState, peer: MemberId): void {
@@ -139,21 +139,21 @@ function onLinkUp(s: PaxosState, peer: MemberId): void {
     sendHeartbeat(s, lead, p, true);
   } else if (peer === s.leader) {
     s.leaderLinkLost = false;
-    s.earlyAt = null;
+    s.earlyElectionAt = null;
   } else if (s.leader === 0n && isVoter(s.membership, peer)) {
     // A group that starts need not wait for a timeout; a heartbeat of a leader that exists comes first.
-    hurryElection(s, s.options.heartbeatIntervalMs);
+    scheduleEarlyElection(s, s.options.heartbeatIntervalMs);
   }
 }
 
 /** What a leader has to say at the end of a turn. */
 function sendAsLeader(s: PaxosState, lead: Leadership): void {
-  if (readsNeedRound(s, lead)) startBeat(s, lead, false);
+  if (readsNeedRound(s, lead)) startHeartbeatRound(s, lead, false);
   sendPaced(s, lead, sender);
 }
 
 const sender: Sender<PaxosState, Leadership, Progress> = {
   sendEntries: sendValues,
-  lacksCommit: (s, p) => p.sentCommit < toldTo(s, p) && p.state === "replicate",
+  lacksCommit: (s, p) => p.sentCommit < decidedIndexFor(s, p) && p.state === "replicate",
   sendCommit: (s, p, lead) => sendHeartbeat(s, lead, p, false),
 };

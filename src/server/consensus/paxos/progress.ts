@@ -16,7 +16,7 @@ import { BaseProgress } from "../common/progress.ts";
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
 /** Slots on their way when a heartbeat left: an answer that does not have them shows that they got lost. */
-export interface Watch {
+export interface LossCheck {
   readonly beat: number;
   /** `next` at that time. */
   readonly next: number;
@@ -26,7 +26,7 @@ export class Progress extends BaseProgress {
   state: ProgressState = "probe";
   /** What the peer said last that it holds, durable or not. */
   heldHint = 0;
-  watch: Watch | null = null;
+  lossCheck: LossCheck | null = null;
 
   /** A message with values up to slot `lastIndex` went out. */
   sent(lastIndex: number, bytes: number): void {
@@ -40,19 +40,19 @@ export class Progress extends BaseProgress {
   becomeProbe(): void {
     this.state = "probe";
     this.next = this.match + 1;
-    this.#anew();
+    this.#reset();
   }
 
   /** It holds everything up to `held`: goes on behind. */
   becomeReplicate(held: number): void {
     this.state = "replicate";
     this.next = Math.max(held, this.match) + 1;
-    this.#anew();
+    this.#reset();
   }
 
   becomeSnapshot(index: number): void {
     this.state = "snapshot";
-    this.#anew();
+    this.#reset();
     this.snapshotIndex = index;
   }
 
@@ -62,10 +62,10 @@ export class Progress extends BaseProgress {
     this.becomeProbe();
   }
 
-  #anew(): void {
+  #reset(): void {
     this.snapshotIndex = 0;
     this.heldHint = 0;
-    this.watch = null;
+    this.lossCheck = null;
     this.keepsUpSince = Number.POSITIVE_INFINITY;
     this.clearWindow();
   }

@@ -10,18 +10,18 @@
 import type { MemberId } from "../../../environment.ts";
 import { assert, InvariantViolation } from "../../../errors.ts";
 import { entryOverheadBytes } from "../common/entry-log.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry, type Membership } from "../membership.ts";
 import { accept, openSlots } from "./acceptor.ts";
 import { Candidacy, type PromiseReport } from "./candidacy.ts";
 import { choose, type Report, ReportsContradict } from "./choice.ts";
 import { decide } from "./decided.ts";
-import { electorate, hurryElection, isBound, mayCampaign } from "./eligibility.ts";
+import { canCampaign, electorate, isBoundToLeader, scheduleEarlyElection } from "./eligibility.ts";
 import { becomeLeader } from "./leadership.ts";
 import type { Envelope, Prepare, PromiseMessage, ReportedSlot } from "./messages.ts";
 import { hasPhase1, phase1Possible } from "./quorums.ts";
-import { becomeFollower, drawElectionTimeout, enterRound, setLeader } from "./role.ts";
+import { becomeFollower, enterRound, resetElectionTimeout, setLeader } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 
 // The proposer's side.
@@ -31,20 +31,20 @@ export function startElection(s: PaxosState, transfer: boolean): void {
   enterRound(s, s.round + 1, s.id);
   s.role = "candidate";
   setLeader(s, 0n);
-  s.surveyed.clear();
+  s.preVotes.clear();
   s.ack = null;
-  drawElectionTimeout(s);
+  resetElectionTimeout(s);
   const resendAt = s.now + s.options.heartbeatIntervalMs;
   s.candidacy = new Candidacy({ first: s.decided + 1, transfer, write: s.barrier, resendAt });
   s.notice("info", `prepares round ${s.round} from slot ${s.decided + 1} on${transfer ? ", asked by the leader" : ""}`);
-  prepare(s, s.candidacy, electorate(s));
+  sendPrepare(s, s.candidacy, electorate(s));
 }
 
-function prepare(s: PaxosState, candidacy: Candidacy, ids: Iterable<MemberId>): void {
+function sendPrepare(s: PaxosState, candidacy: Candidacy, ids: Iterable<MemberId>): void {
   const { first, transfer, write } = candidacy;
   for (const id of ids) {
     if (id === s.id) continue;
-    candidacy.asked.add(id);
+    candidacy.contacted.add(id);
     s.send(id, { type: "prepare", first, transfer }, s.writes.durable >= write ? 0 : write);
   }
 }
@@ -53,24 +53,24 @@ function prepare(s: PaxosState, candidacy: Candidacy, ids: Iterable<MemberId>): 
 export function repeatPrepare(s: PaxosState, candidacy: Candidacy): void {
   if (s.now < candidacy.resendAt) return;
   candidacy.resendAt = s.now + s.options.heartbeatIntervalMs;
-  const { asked, reports, refused } = candidacy;
-  const isSilent = (id: MemberId): boolean => !candidacy.isTelling(id, s.now, s.options.heartbeatIntervalMs);
-  prepare(
+  const { contacted, reports, refused } = candidacy;
+  const isSilent = (id: MemberId): boolean => !candidacy.isReceivingPromise(id, s.now, s.options.heartbeatIntervalMs);
+  sendPrepare(
     s,
     candidacy,
-    [...asked].filter((id) => !reports.has(id) && !refused.has(id) && isSilent(id)),
+    [...contacted].filter((id) => !reports.has(id) && !refused.has(id) && isSilent(id)),
   );
 }
 
 /** A candidate's own promise counts from when it is durable. */
 export function onPromiseDurable(s: PaxosState): void {
   const { candidacy } = s;
-  if (candidacy !== null && s.writes.durable >= candidacy.write) conclude(s, candidacy);
+  if (candidacy !== null && s.writes.durable >= candidacy.write) checkPhase1(s, candidacy);
 }
 
 export function onPromise(s: PaxosState, from: MemberId, envelope: Envelope, m: PromiseMessage): boolean {
   const { candidacy } = s;
-  if (candidacy === null || m.first !== candidacy.first || !candidacy.asked.has(from)) return false;
+  if (candidacy === null || m.first !== candidacy.first || !candidacy.contacted.has(from)) return false;
   const report = candidacy.add(from, envelope.incarnation, m, s.now);
   if (report === null) return true;
   const { membership } = s;
@@ -78,12 +78,12 @@ export function onPromise(s: PaxosState, from: MemberId, envelope: Envelope, m: 
     candidacy.reports.delete(from);
     return false;
   }
-  if (s.membership !== membership || !mayCampaign(s)) {
-    becomeFollower(s, s.round, 0n, `${name(from)} has a newer membership`);
-    hurryElection(s, 0);
+  if (s.membership !== membership || !canCampaign(s)) {
+    becomeFollower(s, s.round, 0n, `${formatId(from)} has a newer membership`);
+    scheduleEarlyElection(s, 0);
     return true;
   }
-  conclude(s, candidacy);
+  checkPhase1(s, candidacy);
   return true;
 }
 
@@ -95,7 +95,7 @@ function learn(s: PaxosState, from: MemberId, { first, decided, slots }: Promise
   for (let index = s.decided + 1; index <= decided; index++) {
     const { entry } = slots[index - first] as ReportedSlot;
     if (entry.epoch < epoch) {
-      s.notice("warn", `refused decided values from ${name(from)} whose epochs decrease`, {
+      s.notice("warn", `refused decided values from ${formatId(from)} whose epochs decrease`, {
         from: index,
         epoch: entry.epoch,
       });
@@ -109,38 +109,38 @@ function learn(s: PaxosState, from: MemberId, { first, decided, slots }: Promise
   return true;
 }
 
-export function onNack(s: PaxosState, from: MemberId, asked: number): boolean {
+export function onNack(s: PaxosState, from: MemberId, requestedRound: number): boolean {
   const { candidacy } = s;
-  if (candidacy === null || asked !== s.round || candidacy.reports.has(from)) return false;
+  if (candidacy === null || requestedRound !== s.round || candidacy.reports.has(from)) return false;
   candidacy.refused.add(from);
-  conclude(s, candidacy);
+  checkPhase1(s, candidacy);
   return true;
 }
 
 /** Looks whether phase 1 is done, or cannot be done any more. */
-function conclude(s: PaxosState, candidacy: Candidacy): void {
+function checkPhase1(s: PaxosState, candidacy: Candidacy): void {
   const { membership } = s;
-  if (!mayGoOn(s, candidacy, membership) || !isPromised(s, candidacy, membership)) return;
-  const values = chosenOf(s, candidacy);
+  if (!continueOrStepDown(s, candidacy, membership) || !hasPromiseQuorum(s, candidacy, membership)) return;
+  const values = selectValues(s, candidacy);
   if (values === null) return;
   const last = values.at(-1);
   let next: Membership | null = null;
   if (last?.kind === EntryKind.membership) {
     next = decodeMembershipEntry(last.data).membership;
-    prepare(
+    sendPrepare(
       s,
       candidacy,
-      next.voters.filter((id) => !candidacy.asked.has(id)),
+      next.voters.filter((id) => !candidacy.contacted.has(id)),
     );
-    if (!mayGoOn(s, candidacy, next) || !isPromised(s, candidacy, next)) return;
+    if (!continueOrStepDown(s, candidacy, next) || !hasPromiseQuorum(s, candidacy, next)) return;
   }
   if (s.role !== "candidate" || s.proposer !== s.id) {
-    throw new InvariantViolation(`a ${s.role} that promised to ${name(s.proposer)} cannot lead round ${s.round}`);
+    throw new InvariantViolation(`a ${s.role} that promised to ${formatId(s.proposer)} cannot lead round ${s.round}`);
   }
   const voters = electorate(s);
   s.notice(
     "info",
-    `won the election in round ${s.round} with ${voters.filter((id) => promised(s, candidacy, id)).length} of ${voters.length} promises`,
+    `won the election in round ${s.round} with ${voters.filter((id) => hasPromised(s, candidacy, id)).length} of ${voters.length} promises`,
     {
       decided: s.decided,
       open: values.length,
@@ -150,7 +150,7 @@ function conclude(s: PaxosState, candidacy: Candidacy): void {
 }
 
 /** Null: what was reported cannot be, and this member steps back. */
-function chosenOf(s: PaxosState, candidacy: Candidacy): Entry[] | null {
+function selectValues(s: PaxosState, candidacy: Candidacy): Entry[] | null {
   try {
     return choose(s.decided + 1, s.log.epochAt(s.decided) ?? 0, reportsOf(s, candidacy));
   } catch (error) {
@@ -161,17 +161,17 @@ function chosenOf(s: PaxosState, candidacy: Candidacy): Entry[] | null {
   }
 }
 
-function promised(s: PaxosState, candidacy: Candidacy, id: MemberId): boolean {
+function hasPromised(s: PaxosState, candidacy: Candidacy, id: MemberId): boolean {
   return id === s.id ? s.writes.durable >= candidacy.write : candidacy.reports.has(id);
 }
 
-function isPromised(s: PaxosState, candidacy: Candidacy, membership: Membership): boolean {
-  return hasPhase1(membership, s.phase2, (id) => promised(s, candidacy, id));
+function hasPromiseQuorum(s: PaxosState, candidacy: Candidacy, membership: Membership): boolean {
+  return hasPhase1(membership, s.phase2, (id) => hasPromised(s, candidacy, id));
 }
 
-function mayGoOn(s: PaxosState, { refused }: Candidacy, membership: Membership): boolean {
+function continueOrStepDown(s: PaxosState, { refused }: Candidacy, membership: Membership): boolean {
   if (phase1Possible(membership, s.phase2, (id) => refused.has(id))) return true;
-  becomeFollower(s, s.round, 0n, `refused by ${[...refused].map(name).join(", ")}`);
+  becomeFollower(s, s.round, 0n, `refused by ${[...refused].map(formatId).join(", ")}`);
   return false;
 }
 
@@ -190,37 +190,38 @@ function reportsOf(s: PaxosState, candidacy: Candidacy): Report[] {
 // The acceptor's side.
 
 /** A promise that was told so often in vain does not get through: it is more than the link holds, say. */
-const mostReplies = 3;
+const maxReplies = 3;
 
 export function onPrepare(s: PaxosState, from: MemberId, envelope: Envelope, m: Prepare): void {
   const { round } = envelope;
-  if (round < s.round || (!m.transfer && isBound(s, from))) return nack(s, from, round);
-  if (round > s.round) becomeFollower(s, round, 0n, `${name(from)} prepares round ${round}`);
+  if (round < s.round || (!m.transfer && isBoundToLeader(s, from))) return sendNack(s, from, round);
+  if (round > s.round) becomeFollower(s, round, 0n, `${formatId(from)} prepares round ${round}`);
   // A question from before it led: whose values were accepted in this round has its promises.
   if (s.proposer === from && s.ballots.runs.some((run) => run.round === round)) return;
   const isFree = s.proposer === from || s.proposer === 0n;
   // Slots that it asks about are forgotten here: a snapshot must bring it forward first.
-  const isAnswerable = m.first > s.log.base.index;
-  if (!isFree || s.leader !== 0n || s.untrusted || !isAnswerable) return nack(s, from, round);
+  const hasRequestedSlots = m.first > s.log.base.index;
+  if (!isFree || s.leader !== 0n || s.untrusted || !hasRequestedSlots) return sendNack(s, from, round);
   // And with each answer this member would wait anew before it stands itself.
-  if (s.replies >= mostReplies) return nack(s, from, round);
+  if (s.replies >= maxReplies) return sendNack(s, from, round);
   if (s.proposer === 0n) {
     s.proposer = from;
     s.saveState();
-    s.notice("info", `promises round ${s.round} to ${name(from)}`, { candidate: name(from) });
+    s.notice("info", `promises round ${s.round} to ${formatId(from)}`, { candidate: formatId(from) });
   }
   s.electionDeadline = s.now + s.electionTimeoutMs;
-  if (s.earlyAt !== null) s.earlyAt = Math.max(s.earlyAt, s.now + 2 * s.options.heartbeatIntervalMs);
-  promise(s, from, m.first);
+  if (s.earlyElectionAt !== null)
+    s.earlyElectionAt = Math.max(s.earlyElectionAt, s.now + 2 * s.options.heartbeatIntervalMs);
+  sendPromise(s, from, m.first);
 }
 
 /** A nack carries the round that was promised instead: the proposer has to go above it, or step back. */
-function nack(s: PaxosState, to: MemberId, asked: number): void {
-  s.send(to, { type: "nack", asked }, s.barrier);
+function sendNack(s: PaxosState, to: MemberId, requestedRound: number): void {
+  s.send(to, { type: "nack", requestedRound }, s.barrier);
 }
 
 /** In parts that fit into messages. Each leaves when everything it speaks of is durable. */
-function promise(s: PaxosState, to: MemberId, first: number): void {
+function sendPromise(s: PaxosState, to: MemberId, first: number): void {
   const parts: ReportedSlot[][] = [[]];
   let bytes = 0;
   for (let index = first; index <= s.log.lastIndex; index++) {

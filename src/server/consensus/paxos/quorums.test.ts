@@ -7,8 +7,11 @@ describe("quorums", () => {
   it("of the two phases always meet, and those of phase 1 each other", () => {
     for (let voters = 1; voters <= 9; voters++) {
       for (let configured = 0; configured <= 10; configured++) {
-        const [one, two] = [phase1Size(voters, configured), phase2Size(voters, configured)];
-        assert.ok(one + two > voters && 2 * one > voters && one <= voters && two <= voters, `${voters} ${configured}`);
+        const [phase1, phase2] = [phase1Size(voters, configured), phase2Size(voters, configured)];
+        assert.ok(
+          phase1 + phase2 > voters && 2 * phase1 > voters && phase1 <= voters && phase2 <= voters,
+          `${voters} ${configured}`,
+        );
       }
     }
     assert.deepEqual([phase1Size(5, 0), phase2Size(5, 0)], [3, 3]);

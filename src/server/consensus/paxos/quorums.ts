@@ -33,9 +33,9 @@ export function phase1Size(voters: number, configured: Phase2Size): number {
 }
 
 function count(membership: Membership, agrees: (id: MemberId) => boolean): number {
-  let ayes = 0;
-  for (const id of membership.voters) if (agrees(id)) ayes++;
-  return ayes;
+  let total = 0;
+  for (const id of membership.voters) if (agrees(id)) total++;
+  return total;
 }
 
 export function hasPhase1(membership: Membership, configured: Phase2Size, agrees: (id: MemberId) => boolean): boolean {

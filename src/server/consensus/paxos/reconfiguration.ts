@@ -18,7 +18,7 @@ import { newProgress, proposeOwn } from "./leadership.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
 export function proposeMembership(s: PaxosState, lead: Leadership, change: ValidChange, context: Uint8Array): Entry {
-  const next = change.kind === "joint" ? change.afterwards : change.next;
+  const next = change.kind === "joint" ? change.target : change.next;
   const entry = proposeOwn(s, lead, EntryKind.membership, encodeMembershipEntry({ membership: next, context }));
   proposeOwn(s, lead, EntryKind.noop, new Uint8Array(0));
   s.notice("info", `membership from slot ${entry.index} on: ${describeMembership(next)}`, { index: entry.index });
@@ -31,10 +31,10 @@ function addPeer(s: PaxosState, lead: Leadership, id: MemberId): void {
 }
 
 /** Lets go of removed peers that know it, or that were silent for long. */
-export function dismissDeparted(s: PaxosState, lead: Leadership): void {
+export function dropRemovedPeers(s: PaxosState, lead: Leadership): void {
   for (const [id, { departing, match, sentCommit }] of lead.progress) {
     if (departing === null || s.decided <= departing.index) continue;
-    const told = match > departing.index && sentCommit > departing.index;
-    if (told || s.now >= departing.until) lead.progress.delete(id);
+    const notified = match > departing.index && sentCommit > departing.index;
+    if (notified || s.now >= departing.until) lead.progress.delete(id);
   }
 }

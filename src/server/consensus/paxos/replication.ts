@@ -6,14 +6,14 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "../common/format-id.ts";
-import { admitResponse } from "../common/peer-health.ts";
-import { accept, heldIn, learnDecided } from "./acceptor.ts";
+import { formatId } from "../common/format-id.ts";
+import { acceptResponse } from "../common/peer-health.ts";
+import { accept, lastHeldSlot, learnDecided } from "./acceptor.ts";
 import { decide } from "./decided.ts";
-import { isChanging } from "./leadership.ts";
+import { hasPendingChange } from "./leadership.ts";
 import type { Accept, AcceptedMessage } from "./messages.ts";
 import { phase2Reached } from "./quorums.ts";
-import { hearLeader } from "./role.ts";
+import { onLeaderMessage } from "./role.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
 // The leader's side.
@@ -29,17 +29,17 @@ export function onAccepted(
   const p = lead?.progress.get(from);
   // Nobody can hold more of this leader's values than there are.
   if (lead === null || p === undefined || held > s.log.lastIndex) return false;
-  if (!admitResponse(s, lead, p, incarnation, session, untrusted)) return true;
-  const news = p.acknowledged(held);
+  if (!acceptResponse(s, lead, p, incarnation, session, untrusted)) return true;
+  const advanced = p.acknowledged(held);
   if (p.lostData && p.match >= p.matchBefore) {
     p.lostData = false;
-    s.notice("info", `${name(p.id)} has recovered all entries it had acknowledged`, {
-      peer: name(p.id),
+    s.notice("info", `${formatId(p.id)} has recovered all entries it had acknowledged`, {
+      peer: formatId(p.id),
       match: p.match,
     });
   }
   if (p.state === "probe" || (p.state === "snapshot" && held >= p.snapshotIndex)) p.becomeReplicate(held);
-  if (news) countDecided(s, lead);
+  if (advanced) maybeDecide(s, lead);
   return true;
 }
 
@@ -47,13 +47,13 @@ export function onAccepted(
  * Decides what a quorum holds durably in this round, up to the next change of membership: behind it others count. Values
  * of earlier rounds need no value of this one behind them, because they were proposed again in this round.
  */
-export function countDecided(s: PaxosState, lead: Leadership): void {
+export function maybeDecide(s: PaxosState, lead: Leadership): void {
   const reached = phase2Reached(s.membership, s.phase2, (id) => {
     if (id === s.id) return s.writes.durable >= lead.acceptWrite ? s.writes.durableIndex : 0;
     const p = lead.progress.get(id);
     return p === undefined || p.untrusted ? 0 : p.match;
   });
-  const index = isChanging(s) ? Math.min(reached, s.memberships.activeIndex) : reached;
+  const index = hasPendingChange(s) ? Math.min(reached, s.memberships.activeIndex) : reached;
   if (index > s.decided) decide(s, index);
 }
 
@@ -61,10 +61,10 @@ export function countDecided(s: PaxosState, lead: Leadership): void {
 
 export function onAccept(s: PaxosState, from: MemberId, round: number, m: Accept): boolean {
   if (round < s.round) {
-    s.send(from, { type: "nack", asked: round });
+    s.send(from, { type: "nack", requestedRound: round });
     return true;
   }
-  if (!hearLeader(s, from, round) || !accept(s, from, round, m.entries)) return false;
+  if (!onLeaderMessage(s, from, round) || !accept(s, from, round, m.entries)) return false;
   learnDecided(s, m.decided);
   s.ack = { to: from, round, session: m.session };
   return true;
@@ -76,5 +76,5 @@ export function sendAcknowledgement(s: PaxosState): void {
   if (ack === null) return;
   s.ack = null;
   if (ack.round !== s.round) return;
-  s.send(ack.to, { type: "accepted", session: ack.session, held: heldIn(s, ack.round) }, s.barrier);
+  s.send(ack.to, { type: "accepted", session: ack.session, held: lastHeldSlot(s, ack.round) }, s.barrier);
 }

@@ -4,7 +4,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { refuseForwardedReads, refuseLeaderReads } from "../common/reads.ts";
 import { isVoter } from "../membership.ts";
 import type { PaxosState } from "./state.ts";
@@ -17,7 +17,7 @@ export function enterRound(s: PaxosState, round: number, proposer: MemberId): vo
   if (round <= s.round) throw new InvariantViolation(`round ${round} does not follow ${s.round}`);
   s.epoch = round;
   s.proposer = proposer;
-  s.toldDecided = 0;
+  s.leaderDecided = 0;
   s.replies = 0;
   s.saveState();
 }
@@ -26,21 +26,23 @@ export function enterRound(s: PaxosState, round: number, proposer: MemberId): vo
  * Follows `leader` (0n: whoever will be found) in this or a later round. Whoever leads a later round has its promise by
  * that: an acceptance is a promise, too.
  */
-export function becomeFollower(s: PaxosState, round: number, leader: MemberId, why: string): void {
+export function becomeFollower(s: PaxosState, round: number, leader: MemberId, reason: string): void {
   if (round > s.round) enterRound(s, round, leader);
   if (s.role !== "follower") {
-    s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} becomes a follower: ${why}`, { leader: name(leader) });
+    s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} becomes a follower: ${reason}`, {
+      leader: formatId(leader),
+    });
   }
   if (s.lead !== null) {
-    refuseLeaderReads(s, s.lead, why);
+    refuseLeaderReads(s, s.lead, reason);
     s.lead = null;
   }
   s.role = "follower";
   s.candidacy = null;
-  s.surveyed.clear();
+  s.preVotes.clear();
   s.ack = null;
   setLeader(s, leader);
-  drawElectionTimeout(s);
+  resetElectionTimeout(s);
 }
 
 export function setLeader(s: PaxosState, leader: MemberId): void {
@@ -49,10 +51,11 @@ export function setLeader(s: PaxosState, leader: MemberId): void {
   s.leader = leader;
   if (leader !== 0n) {
     s.leaderLinkLost = false;
-    s.earlyAt = null;
-    s.earlyTries = 0;
-    s.keptBack = 0;
-    if (leader !== s.id) s.notice("info", `follows ${name(leader)} in round ${s.round}`, { leader: name(leader) });
+    s.earlyElectionAt = null;
+    s.earlyAttempts = 0;
+    s.lagRejections = 0;
+    if (leader !== s.id)
+      s.notice("info", `follows ${formatId(leader)} in round ${s.round}`, { leader: formatId(leader) });
   }
 }
 
@@ -60,15 +63,15 @@ export function setLeader(s: PaxosState, leader: MemberId): void {
  * Draws the time after which a silent leader is given up. Among members of different priority the most preferred ones
  * draw from the first half of the span and the others from the second.
  */
-export function drawElectionTimeout(s: PaxosState): void {
-  const shortest = s.options.electionTimeoutMs;
-  let low = shortest;
-  let high = 2 * shortest;
+export function resetElectionTimeout(s: PaxosState): void {
+  const minTimeoutMs = s.options.electionTimeoutMs;
+  let low = minTimeoutMs;
+  let high = 2 * minTimeoutMs;
   const { above, below } = rankByPriority(s);
-  if (above > 0) low = 1.5 * shortest;
-  else if (below > 0) high = 1.5 * shortest;
+  if (above > 0) low = 1.5 * minTimeoutMs;
+  else if (below > 0) high = 1.5 * minTimeoutMs;
   // Who does not vote may be needed (eligibility.ts), but only where no voter can stand.
-  if (!isVoter(s.membership, s.id)) [low, high] = [2 * shortest, 3 * shortest];
+  if (!isVoter(s.membership, s.id)) [low, high] = [2 * minTimeoutMs, 3 * minTimeoutMs];
   s.electionTimeoutMs = s.random.between(low, high);
   s.electionDeadline = s.now + s.electionTimeoutMs;
 }
@@ -89,17 +92,17 @@ function rankByPriority(s: PaxosState): { readonly above: number; readonly below
 /**
  * A message that only the leader of `round` sends: follow it. False: it cannot be, this round has another leader.
  */
-export function hearLeader(s: PaxosState, from: MemberId, round: number): boolean {
+export function onLeaderMessage(s: PaxosState, from: MemberId, round: number): boolean {
   const wasLost = s.leaderLinkLost && round === s.round;
   if (round > s.round) {
-    becomeFollower(s, round, from, `${name(from)} leads round ${round}`);
+    becomeFollower(s, round, from, `${formatId(from)} leads round ${round}`);
   } else if (s.role === "leader" || (s.leader !== 0n && s.leader !== from)) {
-    s.notice("warn", `${name(from)} claims to lead round ${round}, which ${name(s.leader)} leads`, {
-      from: name(from),
+    s.notice("warn", `${formatId(from)} claims to lead round ${round}, which ${formatId(s.leader)} leads`, {
+      from: formatId(from),
     });
     return false;
   } else if (s.role !== "follower") {
-    becomeFollower(s, round, from, `${name(from)} leads this round`);
+    becomeFollower(s, round, from, `${formatId(from)} leads this round`);
   } else {
     setLeader(s, from);
   }
@@ -111,8 +114,8 @@ export function hearLeader(s: PaxosState, from: MemberId, round: number): boolea
   s.leaderContact = s.now;
   s.leaderLinkLost = false;
   // A dead leader's last words may come behind the news of its end: it must be heard once more.
-  s.earlyAt = wasLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
-  s.earlyTries = 0;
+  s.earlyElectionAt = wasLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
+  s.earlyAttempts = 0;
   s.electionDeadline = s.now + s.electionTimeoutMs;
   return true;
 }

@@ -13,7 +13,7 @@ import { decodeHardState } from "./hard-state.ts";
 import { paxosKind } from "./kind.ts";
 import type { Message } from "./messages.ts";
 import type { Paxos } from "./paxos.ts";
-import { change, command, noop, ofType, reported, Solo } from "./testing/harness.ts";
+import { change, command, noop, ofType, PaxosHarness, reported } from "./testing/harness.ts";
 
 function cluster(options: Partial<ClusterOptions> = {}): Cluster {
   return new Cluster(paxosKind, { seed: 7, voters: [1n, 2n, 3n], ...options });
@@ -30,33 +30,33 @@ const text = (c: Cluster, id: MemberId, index: number): string => {
 
 describe("54 phase 1", () => {
   it("a restart never uses a round again", () => {
-    const solo = new Solo();
-    const prepares = ofType(solo.stand().sent, "prepare");
-    const { epoch } = solo.engine.status;
+    const harness = new PaxosHarness();
+    const prepares = ofType(harness.campaign().sent, "prepare");
+    const { epoch } = harness.engine.status;
     assert.equal(prepares.length, 2);
     // Not said before it is on disk.
     assert.ok(prepares.every(({ after }) => after > 0));
     const state = { round: epoch, proposer: 1n };
-    const again = new Solo({ state });
-    again.stand();
-    assert.equal(again.engine.status.epoch, epoch + 1);
+    const restarted = new PaxosHarness({ state });
+    restarted.campaign();
+    assert.equal(restarted.engine.status.epoch, epoch + 1);
   });
 
   it("its own promise counts when it is durable, and a repeated one once", () => {
-    const solo = new Solo({ voters: [1n, 2n, 3n, 4n, 5n] });
-    solo.stand([2n, 3n]);
-    solo.promise(2n);
-    solo.promise(2n);
-    solo.promise(3n);
-    assert.equal(solo.engine.status.role, "candidate");
-    solo.sync();
-    assert.equal(solo.engine.status.role, "leader");
+    const harness = new PaxosHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
+    harness.campaign([2n, 3n]);
+    harness.promise(2n);
+    harness.promise(2n);
+    harness.promise(3n);
+    assert.equal(harness.engine.status.role, "candidate");
+    harness.sync();
+    assert.equal(harness.engine.status.role, "leader");
   });
 
   it("a promise in parts counts when all are there: one that got lost is asked for again", () => {
-    const solo = new Solo();
-    solo.stand();
-    solo.sync();
+    const harness = new PaxosHarness();
+    harness.campaign();
+    harness.sync();
     const first = 2;
     const part = (reply: number, number: number, from: number): Message => ({
       type: "promise",
@@ -69,19 +69,19 @@ describe("54 phase 1", () => {
       slots: [reported(command(1, from), 1)],
     });
     // In any order; what belongs to another reply does not complete it.
-    solo.receive(2n, part(1, 1, 3));
-    solo.receive(2n, part(2, 0, 2));
-    assert.equal(solo.engine.status.role, "candidate");
-    const asked = solo.tick(120).sent;
+    harness.receive(2n, part(1, 1, 3));
+    harness.receive(2n, part(2, 0, 2));
+    assert.equal(harness.engine.status.role, "candidate");
+    const resent = harness.tick(120).sent;
     assert.deepEqual(
-      ofType(asked, "prepare").map(({ to }) => to),
+      ofType(resent, "prepare").map(({ to }) => to),
       [2n, 3n],
     );
-    solo.receive(2n, part(1, 1, 3));
-    assert.equal(solo.engine.status.role, "candidate");
-    solo.receive(2n, part(2, 1, 3));
-    assert.equal(solo.engine.status.role, "leader");
-    assert.deepEqual(solo.slots, ["1/2", "1/3", "=2/4"]);
+    harness.receive(2n, part(1, 1, 3));
+    assert.equal(harness.engine.status.role, "candidate");
+    harness.receive(2n, part(2, 1, 3));
+    assert.equal(harness.engine.status.role, "leader");
+    assert.deepEqual(harness.slots, ["1/2", "1/3", "=2/4"]);
   });
 
   it("parts of a promise that get lost on the way hold nobody up for long", () => {
@@ -111,10 +111,10 @@ describe("54 phase 1", () => {
     c.crash(old);
     c.start(lagging);
     // At first the other one does not hear that it may stand; and no link takes more than so much at a time.
-    const deafUntil = c.time + 10_000;
+    const dropUntil = c.time + 10_000;
     const queue = { link: "", at: 0, bytes: 0 };
     c.network.filter = (from, to, { type }, { length }) => {
-      if (from === lagging && type === "surveyResponse") return c.time > deafUntil;
+      if (from === lagging && type === "surveyResponse") return c.time > dropUntil;
       const link = `${from}>${to}`;
       if (queue.link !== link || queue.at !== c.time) Object.assign(queue, { link, at: c.time, bytes: 0 });
       queue.bytes += length;
@@ -145,15 +145,15 @@ describe("54 phase 1", () => {
 
   it("reports are merged by slot, wherever each begins", () => {
     // OCons#21: member 2 has decided up to 3, so what it reports of slot 4 is the fourth slot, not the third.
-    const solo = new Solo({ slots: [[1, 1]] });
-    solo.stand();
-    solo.sync();
-    const effects = solo.promise(2n, {
+    const harness = new PaxosHarness({ slots: [[1, 1]] });
+    harness.campaign();
+    harness.sync();
+    const effects = harness.promise(2n, {
       first: 2,
       decided: 3,
       slots: [reported(command(1, 2), 0), reported(command(1, 3), 0), reported(command(1, 4), 1)],
     });
-    assert.deepEqual(solo.slots, ["1/2", "1/3", "1/4", "=2/5"]);
+    assert.deepEqual(harness.slots, ["1/2", "1/3", "1/4", "=2/5"]);
     assert.deepEqual(
       effects.committed.map(({ index }) => index),
       [2, 3],
@@ -161,37 +161,41 @@ describe("54 phase 1", () => {
   });
 
   it("the value of the highest round is chosen, in gaps there are no-ops", () => {
-    const solo = new Solo({ slots: [[2, 2], null, [3, 3]], state: { round: 4 } });
-    solo.stand();
-    solo.sync();
-    solo.promise(3n, { slots: [reported(command(2, 2, "newer"), 4)] });
-    assert.deepEqual(solo.slots, ["2/2", "=2/3", "3/4", "=5/5"]);
-    assert.equal(new TextDecoder().decode(solo.engine.entryAt(2)?.data), "newer");
+    const harness = new PaxosHarness({ slots: [[2, 2], null, [3, 3]], state: { round: 4 } });
+    harness.campaign();
+    harness.sync();
+    harness.promise(3n, { slots: [reported(command(2, 2, "newer"), 4)] });
+    assert.deepEqual(harness.slots, ["2/2", "=2/3", "3/4", "=5/5"]);
+    assert.equal(new TextDecoder().decode(harness.engine.entryAt(2)?.data), "newer");
   });
 
   it("a wiped or damaged acceptor promises nothing (palantir/atlasdb#1508)", () => {
-    const solo = new Solo({ start: { untrusted: true } });
-    assert.equal(ofType(solo.prepare(2n, 9, 2).sent, "nack").length, 1);
-    for (let i = 0; i < 200; i++) solo.tick(25);
-    assert.equal(solo.engine.status.role, "follower");
+    const harness = new PaxosHarness({ start: { untrusted: true } });
+    assert.equal(ofType(harness.prepare(2n, 9, 2).sent, "nack").length, 1);
+    for (let i = 0; i < 200; i++) harness.tick(25);
+    assert.equal(harness.engine.status.role, "follower");
   });
 
   // Simulator, seed 200596: a damaged log ended before the write that replaced a hole, and the state was newer.
   it("a log that lost its last writes is not believed to hold what was decided", () => {
-    const solo = new Solo({ slots: [[1, 1], null, [1, 1]], state: { decided: 4 }, start: { untrusted: true } });
-    assert.deepEqual([solo.engine.status.commit, solo.take().committed], [0, []]);
+    const harness = new PaxosHarness({
+      slots: [[1, 1], null, [1, 1]],
+      state: { decided: 4 },
+      start: { untrusted: true },
+    });
+    assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
     // The leader's word for these slots is.
-    solo.accept(2n, 2, [change(1, 1, createMembership([1n, 2n, 3n])), command(1, 2), command(2, 3)], 3);
-    assert.deepEqual(solo.slots.slice(0, 2), ["1/2", "2/3"]);
-    assert.equal(solo.engine.status.commit, 3);
+    harness.accept(2n, 2, [change(1, 1, createMembership([1n, 2n, 3n])), command(1, 2), command(2, 3)], 3);
+    assert.deepEqual(harness.slots.slice(0, 2), ["1/2", "2/3"]);
+    assert.equal(harness.engine.status.commit, 3);
   });
 
   it("who asks for what is forgotten here has to be brought forward first", () => {
     const membership = createMembership([1n, 2n, 3n]);
     const snapshot = { index: 9, epoch: 1, membership };
-    const solo = new Solo({ start: { snapshot, entries: [] } });
-    assert.equal(ofType(solo.prepare(2n, 9, 9).sent, "nack").length, 1);
-    assert.equal(ofType(solo.prepare(3n, 10, 10).sent, "promise").length, 1);
+    const harness = new PaxosHarness({ start: { snapshot, entries: [] } });
+    assert.equal(ofType(harness.prepare(2n, 9, 9).sent, "nack").length, 1);
+    assert.equal(ofType(harness.prepare(3n, 10, 10).sent, "promise").length, 1);
   });
 });
 
@@ -232,33 +236,33 @@ describe("54 duels", () => {
   });
 
   it("a nack ends a candidacy and shows the round to go above", () => {
-    const solo = new Solo();
-    solo.stand();
-    solo.sync();
-    solo.receive(3n, { type: "nack", asked: solo.engine.status.epoch }, { round: 9 });
-    assert.deepEqual([solo.engine.status.role, solo.engine.status.epoch], ["follower", 9]);
-    solo.stand();
-    assert.equal(solo.engine.status.epoch, 10);
+    const harness = new PaxosHarness();
+    harness.campaign();
+    harness.sync();
+    harness.receive(3n, { type: "nack", requestedRound: harness.engine.status.epoch }, { round: 9 });
+    assert.deepEqual([harness.engine.status.role, harness.engine.status.epoch], ["follower", 9]);
+    harness.campaign();
+    assert.equal(harness.engine.status.epoch, 10);
   });
 
   it("refused in its own round, it goes on while a quorum may still promise", () => {
-    const solo = new Solo({ voters: [1n, 2n, 3n, 4n, 5n] });
-    solo.stand([2n, 3n]);
-    solo.sync();
-    const asked = solo.engine.status.epoch;
-    solo.receive(2n, { type: "nack", asked });
-    solo.receive(3n, { type: "nack", asked });
-    assert.equal(solo.engine.status.role, "candidate");
-    solo.receive(4n, { type: "nack", asked });
-    assert.equal(solo.engine.status.role, "follower");
+    const harness = new PaxosHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
+    harness.campaign([2n, 3n]);
+    harness.sync();
+    const requestedRound = harness.engine.status.epoch;
+    harness.receive(2n, { type: "nack", requestedRound });
+    harness.receive(3n, { type: "nack", requestedRound });
+    assert.equal(harness.engine.status.role, "candidate");
+    harness.receive(4n, { type: "nack", requestedRound });
+    assert.equal(harness.engine.status.role, "follower");
   });
 
   it("a member that comes back does not depose a working leader", () => {
     const c = cluster();
     const leader = c.elect();
-    const lonely = [...c.members.keys()].find((id) => id !== leader) as MemberId;
+    const isolated = [...c.members.keys()].find((id) => id !== leader) as MemberId;
     const { epoch } = c.engine(leader).status;
-    c.isolate(lonely);
+    c.isolate(isolated);
     c.run(20_000);
     c.heal();
     c.run(5_000);
@@ -279,11 +283,11 @@ describe("slots", () => {
   it("what got lost is sent again, alone, and nothing twice", () => {
     const c = cluster({ voters: [1n, 2n, 3n] });
     const leader = c.elect();
-    const [deaf] = [...c.members.keys()].filter((id) => id !== leader) as [MemberId];
+    const [lossyPeer] = [...c.members.keys()].filter((id) => id !== leader) as [MemberId];
     let lost = 0;
     const sent: number[] = [];
     c.network.filter = (from, to, { type, lastEntry }) => {
-      if (from !== leader || to !== deaf || type !== "accept") return true;
+      if (from !== leader || to !== lossyPeer || type !== "accept") return true;
       sent.push(lastEntry);
       return lost++ !== 0;
     };
@@ -293,20 +297,20 @@ describe("slots", () => {
       c.run(5);
     }
     // The two of which the leader hears decide; the third has a hole.
-    assert.equal(c.engine(deaf).entryAt(before + 1)?.kind, EntryKind.hole);
-    assert.equal(c.engine(deaf).status.commit, before);
-    c.runUntil(() => c.agree([deaf]), 500, "the hole is filled");
+    assert.equal(c.engine(lossyPeer).entryAt(before + 1)?.kind, EntryKind.hole);
+    assert.equal(c.engine(lossyPeer).status.commit, before);
+    c.runUntil(() => c.agree([lossyPeer]), 500, "the hole is filled");
     assert.deepEqual(sent, [before + 1, before + 2, before + 3, before + 1]);
   });
 
   it("a hole outlives a crash and is filled then", () => {
-    const solo = new Solo();
-    const { write } = solo.accept(2n, 5, [command(5, 3)]);
-    const entries = [solo.engine.entryAt(1), ...(write?.entries ?? [])].filter((entry) => entry !== null);
-    const again = new Solo({ start: { state: write?.state as Uint8Array, entries } });
-    assert.deepEqual([again.slots, again.engine.status.epoch], [["-", "5/3"], 5]);
+    const harness = new PaxosHarness();
+    const { write } = harness.accept(2n, 5, [command(5, 3)]);
+    const entries = [harness.engine.entryAt(1), ...(write?.entries ?? [])].filter((entry) => entry !== null);
+    const restarted = new PaxosHarness({ start: { state: write?.state as Uint8Array, entries } });
+    assert.deepEqual([restarted.slots, restarted.engine.status.epoch], [["-", "5/3"], 5]);
     // Nobody is told of a value there.
-    const [promise] = ofType(again.prepare(3n, 6, 2).sent, "promise");
+    const [promise] = ofType(restarted.prepare(3n, 6, 2).sent, "promise");
     assert.deepEqual(
       promise?.message.slots.map(({ entry, round }) => [entry.kind, round]),
       [
@@ -314,60 +318,60 @@ describe("slots", () => {
         [EntryKind.command, 5],
       ],
     );
-    const filled = again.accept(3n, 6, [noop(6, 2)], 3);
+    const filled = restarted.accept(3n, 6, [noop(6, 2)], 3);
     // Slot 3 was proposed in round 5, before slot 2 in round 6: it was not chosen.
-    assert.deepEqual([again.slots, filled.committed.length], [["=6/2"], 1]);
+    assert.deepEqual([restarted.slots, filled.committed.length], [["=6/2"], 1]);
   });
 
   it("a decided index proves nothing across ballots", () => {
     // Member 3 accepted "old" of round 2 in slot 2; leader 3 decides another value there.
-    const solo = new Solo({ slots: [[2, 2]] });
-    solo.take();
-    const beat = { session: 1, toIncarnation: 0, beat: 1, sentAt: 0, answer: false, trusted: false } as const;
-    assert.deepEqual(solo.receive(2n, { type: "heartbeat", decided: 2, ...beat }, { round: 3 }).committed, []);
-    const given = solo.accept(2n, 3, [noop(3, 2)], 2).committed;
-    assert.deepEqual(given, [noop(3, 2)]);
+    const harness = new PaxosHarness({ slots: [[2, 2]] });
+    harness.take();
+    const beat = { session: 1, toIncarnation: 0, beat: 1, sentAt: 0, wantsResponse: false, trusted: false } as const;
+    assert.deepEqual(harness.receive(2n, { type: "heartbeat", decided: 2, ...beat }, { round: 3 }).committed, []);
+    const committed = harness.accept(2n, 3, [noop(3, 2)], 2).committed;
+    assert.deepEqual(committed, [noop(3, 2)]);
   });
 
   it("an acceptance is durable before it is said, with its ballot", () => {
-    const solo = new Solo({ slots: [[2, 2]] });
+    const harness = new PaxosHarness({ slots: [[2, 2]] });
     // The same value, in a later round: not a byte of it is written, but the acceptance waits for the ballot.
-    const { sent, write } = solo.accept(2n, 3, [command(2, 2)]);
+    const { sent, write } = harness.accept(2n, 3, [command(2, 2)]);
     assert.deepEqual(write?.entries, []);
     assert.equal(ofType(sent, "accepted")[0]?.after, write?.number);
     assert.deepEqual(decodeHardState(write?.state as Uint8Array).runs, [{ from: 2, round: 3 }]);
   });
 
   it("a leader counts its own acceptance from when its ballot is durable", () => {
-    const solo = new Solo({ slots: [[2, 2]], voters: [1n, 2n, 3n] });
-    solo.stand();
-    solo.sync();
-    solo.promise(2n);
-    assert.equal(solo.engine.status.role, "leader");
+    const harness = new PaxosHarness({ slots: [[2, 2]], voters: [1n, 2n, 3n] });
+    harness.campaign();
+    harness.sync();
+    harness.promise(2n);
+    assert.equal(harness.engine.status.role, "leader");
     // Slot 2 is on disk, accepted in round 2; that it is accepted in round 3 is not.
-    assert.equal(solo.accepted(2n, 2).committed.length, 0);
+    assert.equal(harness.accepted(2n, 2).committed.length, 0);
     assert.deepEqual(
-      solo.sync().committed.map(({ index }) => index),
+      harness.sync().committed.map(({ index }) => index),
       [2],
     );
   });
 
   it("values keep their epochs, and those never fall", () => {
     // Leader A proposes in slots 2 and 3 of round 2 and reaches nobody; B decides slot 2 in round 3; A comes back.
-    const solo = new Solo({
+    const harness = new PaxosHarness({
       slots: [
         [2, 2],
         [2, 2],
         [2, 2],
       ],
     });
-    solo.take();
-    const given = solo.accept(2n, 3, [noop(3, 2)], 2).committed;
-    assert.deepEqual([solo.slots, given.map(({ epoch }) => epoch)], [["=3/2"], [3]]);
+    harness.take();
+    const committed = harness.accept(2n, 3, [noop(3, 2)], 2).committed;
+    assert.deepEqual([harness.slots, committed.map(({ epoch }) => epoch)], [["=3/2"], [3]]);
   });
 
   it("what was accepted behind a snapshot stays accepted", () => {
-    const solo = new Solo({
+    const harness = new PaxosHarness({
       slots: [
         [2, 2],
         [2, 2],
@@ -375,13 +379,13 @@ describe("slots", () => {
         [2, 2],
       ],
     });
-    solo.take();
+    harness.take();
     const membership = createMembership([1n, 2n, 3n]);
-    const effects = solo.step({ type: "snapshotReceived", from: 2n, snapshot: { index: 3, epoch: 2, membership } });
-    assert.deepEqual([solo.slots, solo.engine.status.commit], [["2/4", "2/5"], 3]);
+    const effects = harness.step({ type: "snapshotReceived", from: 2n, snapshot: { index: 3, epoch: 2, membership } });
+    assert.deepEqual([harness.slots, harness.engine.status.commit], [["2/4", "2/5"], 3]);
     const { snapshot, truncateFrom, entries } = effects.write ?? { entries: [] };
     assert.deepEqual([snapshot?.index, truncateFrom, entries?.map(({ index }) => index)], [3, 4, [4, 5]]);
-    const [promise] = ofType(solo.prepare(3n, 9, 4).sent, "promise");
+    const [promise] = ofType(harness.prepare(3n, 9, 4).sent, "promise");
     assert.deepEqual(
       promise?.message.slots.map(({ round }) => round),
       [2, 2],
@@ -441,15 +445,15 @@ describe("flexible quorums", () => {
   });
 
   it("members that count differently do not work together, and none changes its mind", () => {
-    const solo = new Solo({ options: flexible, state: { phase2: 1 } });
-    const { sent, notices } = solo.receive(2n, { type: "survey", first: 2 }, { phase2: 2 });
+    const harness = new PaxosHarness({ options: flexible, state: { phase2: 1 } });
+    const { sent, notices } = harness.receive(2n, { type: "survey", first: 2 }, { phase2: 2 });
     assert.deepEqual(
       [sent, notices[0]?.message],
       [[], "dropped a message from 2: its flexibleQuorum.phase2 is 2, here it is 1"],
     );
     const start = (phase2: number | null): Paxos => {
       const flexibleQuorum = phase2 === null ? null : { phase2 };
-      return new Solo({ options: { flexibleQuorum }, state: { phase2: 2 } }).engine;
+      return new PaxosHarness({ options: { flexibleQuorum }, state: { phase2: 2 } }).engine;
     };
     assert.ok(start(2));
     for (const wrong of [1, null]) {

@@ -2,11 +2,11 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { installSnapshot } from "../common/log-updates.ts";
 import type { SnapshotMeta } from "../engine.ts";
-import { heldIn, openSlots, replaceOpen } from "./acceptor.ts";
-import { withoutFalling } from "./monotonic-epochs.ts";
+import { lastHeldSlot, openSlots, replaceOpen } from "./acceptor.ts";
+import { dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import { becomeFollower } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 
@@ -15,7 +15,7 @@ export function onSnapshotSent(s: PaxosState, to: MemberId, index: number, ok: b
   const p = s.lead?.progress.get(to);
   if (p === undefined || p.state !== "snapshot") return;
   p.becomeProbe();
-  if (!ok) s.notice("warn", `a snapshot did not reach ${name(to)}: retrying`, { peer: name(to), index });
+  if (!ok) s.notice("warn", `a snapshot did not reach ${formatId(to)}: retrying`, { peer: formatId(to), index });
 }
 
 /**
@@ -26,9 +26,9 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
   assert(s.applied <= s.decided, "applied is beyond decided");
   const { index, epoch } = snapshot;
   if (index <= s.decided) {
-    const fits = s.log.epochAt(index);
-    if (fits !== null && fits !== epoch) {
-      s.notice("warn", `refused a snapshot of epoch ${epoch} at ${index}: epoch ${fits} is decided there`);
+    const localEpoch = s.log.epochAt(index);
+    if (localEpoch !== null && localEpoch !== epoch) {
+      s.notice("warn", `refused a snapshot of epoch ${epoch} at ${index}: epoch ${localEpoch} is decided there`);
       return;
     }
     return acknowledgeSnapshot(s, from);
@@ -38,13 +38,13 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
   // without this knowledge must begin again.
   if (epoch > s.round) becomeFollower(s, epoch, 0n, `a snapshot of epoch ${epoch} arrived`);
   else if (s.role !== "follower") becomeFollower(s, s.round, 0n, "a snapshot arrived");
-  const behind = withoutFalling(openSlots(s, index + 1), epoch);
-  assert(behind !== null, "what is accepted rises in epochs");
+  const suffix = dropDecreasingEpochs(openSlots(s, index + 1), epoch);
+  assert(suffix !== null, "what is accepted rises in epochs");
   installSnapshot(s, from, snapshot);
   s.ballots.reset();
   s.writes.restarted(snapshot, true);
   s.saveState();
-  replaceOpen(s, behind);
+  replaceOpen(s, suffix);
   acknowledgeSnapshot(s, from);
 }
 
@@ -55,5 +55,5 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
 function acknowledgeSnapshot(s: PaxosState, from: MemberId): void {
   const to = s.leader === 0n ? from : s.leader;
   if (to === s.id || to === 0n) return;
-  s.send(to, { type: "accepted", session: 0, held: heldIn(s, s.round) }, s.barrier);
+  s.send(to, { type: "accepted", session: 0, held: lastHeldSlot(s, s.round) }, s.barrier);
 }

@@ -5,7 +5,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { type BaseLeadership, EngineState } from "../common/state.ts";
 import { type EngineOptions, type EngineStart, type Entry, EntryKind } from "../engine.ts";
 import { isMember, type Membership } from "../membership.ts";
@@ -36,22 +36,22 @@ export class PaxosState extends EngineState<Leadership> {
   /** To whom this round was promised before it had a leader; 0n: to nobody. */
   proposer: MemberId;
   /** What the leader of this round said is decided: true here as far as its values are here. */
-  toldDecided = 0;
+  leaderDecided = 0;
   candidacy: Candidacy | null = null;
 
   /** This epoch's random timeout, and when it runs out. */
   electionTimeoutMs = 0;
   electionDeadline = 0;
   /** An election ahead of the timeout, because the link to the leader broke. */
-  earlyAt: number | null = null;
-  earlyTries = 0;
+  earlyElectionAt: number | null = null;
+  earlyAttempts = 0;
   /** When the leader was last heard. */
   leaderContact: number = Number.NEGATIVE_INFINITY;
   leaderLinkLost = false;
   /** How often others were kept from standing because they lag, since a leader was known. */
-  keptBack = 0;
+  lagRejections = 0;
   /** Answers to the running survey. */
-  readonly surveyed: Map<MemberId, boolean> = new Map();
+  readonly preVotes: Map<MemberId, boolean> = new Map();
   /** Numbers the promises given in this life and round. */
   replies = 0;
 
@@ -61,32 +61,32 @@ export class PaxosState extends EngineState<Leadership> {
   constructor(options: EngineOptions, start: EngineStart, now: number) {
     const saved = start.state === null ? noHardState : decodeHardState(start.state);
     super(options, start, now, { ...saved, epoch: saved.round, commit: saved.decided });
-    this.phase2 = this.#samePhase2(saved.phase2);
+    this.phase2 = this.#checkPhase2(saved.phase2);
     // A snapshot may have raised the round: a member that knows a membership change is never in a round below the one
     // that proposed it (docs/internals/paxos.md).
     this.proposer = this.round === saved.round ? saved.proposer : 0n;
     this.ballots = new Ballots(saved.runs.filter((run) => run.from <= this.log.lastIndex));
     // With a tail that the storage lost, the state may speak of later writes than the log. What a value's epoch says
     // is true all the same: its first proposer had it accepted in that round.
-    const doubtful = start.untrusted || start.state === null;
-    if (doubtful) this.ballots.replace(this.decided + 1, this.#epochsFrom(this.decided + 1));
-    if (doubtful || this.ballots.runs.length < saved.runs.length) this.saveState();
+    const ballotsUnreliable = start.untrusted || start.state === null;
+    if (ballotsUnreliable) this.ballots.replace(this.decided + 1, this.#epochsFrom(this.decided + 1));
+    if (ballotsUnreliable || this.ballots.runs.length < saved.runs.length) this.saveState();
     this.ballots.trim(this.decided);
   }
 
   /** How many acceptances choose a value must never change in a group: phase 1 relies on what was true all along. */
-  #samePhase2(saved: number | null): number {
-    const wanted = this.options.flexibleQuorum?.phase2 ?? 0;
+  #checkPhase2(saved: number | null): number {
+    const configured = this.options.flexibleQuorum?.phase2 ?? 0;
     if (saved === null) this.saveState();
-    else if (saved !== wanted) {
-      const words = (size: number): string => (size === 0 ? "a majority" : String(size));
+    else if (saved !== configured) {
+      const describeSize = (size: number): string => (size === 0 ? "a majority" : String(size));
       throw new QuorateError(
         "CONFIG",
         GrpcStatus.invalidArgument,
-        `flexibleQuorum.phase2 is ${words(wanted)}: this member was initialized with ${words(saved)}, which cannot be changed`,
+        `flexibleQuorum.phase2 is ${describeSize(configured)}: this member was initialized with ${describeSize(saved)}, which cannot be changed`,
       );
     }
-    return wanted;
+    return configured;
   }
 
   #epochsFrom(from: number): number[] {
@@ -141,8 +141,8 @@ export class PaxosState extends EngineState<Leadership> {
    */
   override get emittable(): number {
     const { decided, membership } = this;
-    const isGone = membership.voters.length > 0 && !isMember(membership, this.id);
-    return isGone && decided === this.changedAt ? decided - 1 : decided;
+    const isRemoved = membership.voters.length > 0 && !isMember(membership, this.id);
+    return isRemoved && decided === this.changedAt ? decided - 1 : decided;
   }
 
   /** It leads, and a value of its own round is decided. */
@@ -177,6 +177,6 @@ export class PaxosState extends EngineState<Leadership> {
 
   describe(): string {
     const runs = this.ballots.runs.map(({ from, round }) => `${from}:${round}`);
-    return `promised to ${name(this.proposer)}, accepted in ${runs.join(" ") || "no round"}`;
+    return `promised to ${formatId(this.proposer)}, accepted in ${runs.join(" ") || "no round"}`;
   }
 }

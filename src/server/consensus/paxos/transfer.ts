@@ -2,21 +2,21 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { nominateSuccessor } from "../common/transfer.ts";
-import { mayCampaign } from "./eligibility.ts";
+import { canCampaign } from "./eligibility.ts";
 import { startElection } from "./proposer.ts";
 import { becomeFollower } from "./role.ts";
 import { sendHeartbeat } from "./sending.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
 /** Gives leadership up, to the best successor if there is one. Everybody is told what is decided first. */
-export function resign(s: PaxosState, lead: Leadership, why: string): void {
+export function resign(s: PaxosState, lead: Leadership, reason: string): void {
   for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, false);
-  becomeFollower(s, s.round, 0n, nominateSuccessor(s, lead, why));
+  becomeFollower(s, s.round, 0n, nominateSuccessor(s, lead, reason));
 }
 
 /** The leader of this round asks this member to stand. */
 export function onTimeoutNow(s: PaxosState, from: MemberId, round: number): boolean {
-  if (round !== s.round || s.lead !== null || s.role === "candidate" || !mayCampaign(s)) return false;
+  if (round !== s.round || s.lead !== null || s.role === "candidate" || !canCampaign(s)) return false;
   if (s.leader !== 0n && s.leader !== from) return false;
   startElection(s, true);
   return true;

@@ -9,7 +9,7 @@ import type { Leadership, RaftState } from "./state.ts";
 import { resign } from "./transfer.ts";
 
 /** @param commitBefore the commit index before the step. */
-export function drawConsequences(s: RaftState, commitBefore: number): void {
+export function afterStep(s: RaftState, commitBefore: number): void {
   if (s.lead !== null && s.commit > commitBefore) afterCommit(s, s.lead, commitBefore);
   if (s.lead !== null) continueTransfer(s, s.lead);
 }

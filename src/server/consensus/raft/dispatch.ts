@@ -4,10 +4,17 @@ import type { MemberId } from "../../../environment.ts";
 import { unreachable } from "../../../errors.ts";
 import { DecodeError } from "../bytes.ts";
 import { dropMessage } from "../common/dropped-messages.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { onReadRequest, onReadResponse } from "../common/reads.ts";
 import { isMember } from "../membership.ts";
-import { hurryElection, mayCampaign, onPreVote, onPreVoteResponse, onVote, onVoteResponse } from "./election.ts";
+import {
+  canCampaign,
+  onPreVote,
+  onPreVoteResponse,
+  onVote,
+  onVoteResponse,
+  scheduleEarlyElection,
+} from "./election.ts";
 import { onHeartbeat, onHeartbeatResponse } from "./heartbeat.ts";
 import { decodeMessage, type Envelope, type Message } from "./messages.ts";
 import { onAppend, onAppendResponse } from "./replication.ts";
@@ -93,7 +100,7 @@ function dispatch(s: RaftState, from: MemberId, envelope: Envelope, m: Message):
 function onHigherEpoch(s: RaftState, from: MemberId, epoch: number): boolean {
   if (!isMember(s.memberships.active, from)) return false;
   const wasDeposed = s.lead !== null && s.lead.transfer === null;
-  becomeFollower(s, epoch, 0n, `${name(from)} is in epoch ${epoch}`);
-  if (wasDeposed && mayCampaign(s)) hurryElection(s, 0);
+  becomeFollower(s, epoch, 0n, `${formatId(from)} is in epoch ${epoch}`);
+  if (wasDeposed && canCampaign(s)) scheduleEarlyElection(s, 0);
   return true;
 }

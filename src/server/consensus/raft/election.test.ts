@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
-import { command, ofType, Solo } from "../testing/raft-harness.ts";
+import { command, ofType, RaftHarness } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
 
 const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
@@ -16,20 +16,20 @@ const voteFor = (lastIndex = 9, lastEpoch = 9, transfer = false) => ({
 
 describe("votes", () => {
   it("a candidate's own vote counts only when it is durable", () => {
-    const solo = new Solo({ voters: [1n, 2n] });
-    solo.stand([2n]);
-    solo.receive(2n, { type: "voteResponse", granted: true });
-    assert.equal(solo.engine.status.role, "candidate");
-    solo.sync();
-    assert.equal(solo.engine.status.role, "leader");
+    const harness = new RaftHarness({ voters: [1n, 2n] });
+    harness.campaign([2n]);
+    harness.receive(2n, { type: "voteResponse", granted: true });
+    assert.equal(harness.engine.status.role, "candidate");
+    harness.sync();
+    assert.equal(harness.engine.status.role, "leader");
   });
 
   it("refuses a shorter log, also when its own end is not durable yet", () => {
-    const solo = new Solo({ epochs: [2, 2] });
-    const refused = solo.receive(2n, voteFor(2, 2), { epoch: 5 });
+    const harness = new RaftHarness({ epochs: [2, 2] });
+    const refused = harness.receive(2n, voteFor(2, 2), { epoch: 5 });
     assert.deepEqual(refused.sent[0]?.message, { type: "voteResponse", granted: false });
-    assert.equal(solo.engine.status.epoch, 5);
-    assert.deepEqual(solo.receive(3n, voteFor(3, 2), { epoch: 5 }).sent[0]?.message, {
+    assert.equal(harness.engine.status.epoch, 5);
+    assert.deepEqual(harness.receive(3n, voteFor(3, 2), { epoch: 5 }).sent[0]?.message, {
       type: "voteResponse",
       granted: true,
     });
@@ -39,28 +39,28 @@ describe("votes", () => {
 describe("pre-votes", () => {
   // Seed 2246 of the swarm: a preferred candidate that was behind stood again and again, before the one who could win.
   it("are not given while the disk stalls, since the vote would not come", () => {
-    const solo = new Solo();
-    const ask = () => solo.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
-    const granted = () => ofType(ask().sent, "preVoteResponse")[0]?.message.granted;
-    solo.append(2n, 2, { index: 1, epoch: 1 }, [command(2, 2)]);
-    for (let i = 0; i < 6; i++) solo.tick(500);
-    assert.equal(solo.engine.status.diskStalled, true);
+    const harness = new RaftHarness();
+    const requestPreVote = () => harness.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
+    const granted = () => ofType(requestPreVote().sent, "preVoteResponse")[0]?.message.granted;
+    harness.append(2n, 2, { index: 1, epoch: 1 }, [command(2, 2)]);
+    for (let i = 0; i < 6; i++) harness.tick(500);
+    assert.equal(harness.engine.status.diskStalled, true);
     assert.equal(granted(), false);
-    solo.sync();
-    solo.tick(25);
-    assert.deepEqual([solo.engine.status.diskStalled, granted()], [false, true]);
+    harness.sync();
+    harness.tick(25);
+    assert.deepEqual([harness.engine.status.diskStalled, granted()], [false, true]);
   });
 });
 
 describe("elections", () => {
   it("a single voter leads at once, when its vote and its first entry are durable", () => {
-    const solo = new Solo({ voters: [1n] });
-    assert.equal(solo.tick(1).sent.length, 0);
-    assert.equal(solo.engine.status.role, "candidate");
-    solo.sync();
-    assert.deepEqual([solo.engine.status.role, solo.engine.status.settled], ["leader", false]);
-    solo.sync();
-    assert.equal(solo.engine.status.settled, true);
+    const harness = new RaftHarness({ voters: [1n] });
+    assert.equal(harness.tick(1).sent.length, 0);
+    assert.equal(harness.engine.status.role, "candidate");
+    harness.sync();
+    assert.deepEqual([harness.engine.status.role, harness.engine.status.settled], ["leader", false]);
+    harness.sync();
+    assert.equal(harness.engine.status.settled, true);
   });
 
   it("members that stand at the same time do not split for ever", () => {
@@ -89,21 +89,21 @@ describe("elections", () => {
 
 describe("late ticks", () => {
   it("a leader that was stopped hears its peers out before it gives up; one that hears nobody gives up", () => {
-    const solo = new Solo();
-    solo.settle();
-    solo.tick(5000);
-    assert.equal(solo.engine.status.role, "leader");
-    solo.tick(25);
-    assert.equal(solo.engine.status.role, "follower");
+    const harness = new RaftHarness();
+    harness.settle();
+    harness.tick(5000);
+    assert.equal(harness.engine.status.role, "leader");
+    harness.tick(25);
+    assert.equal(harness.engine.status.role, "follower");
   });
 
   it("ticks that are always late still bring elections", () => {
-    const solo = new Solo();
-    solo.tick(900);
-    solo.tick(900);
-    solo.tick(900);
-    solo.tick(900);
-    assert.equal(solo.engine.status.role, "preCandidate");
+    const harness = new RaftHarness();
+    harness.tick(900);
+    harness.tick(900);
+    harness.tick(900);
+    harness.tick(900);
+    assert.equal(harness.engine.status.role, "preCandidate");
   });
 });
 
@@ -136,33 +136,33 @@ describe("a lost link", () => {
   });
 
   it("is forgotten when the leader is heard again, and once more: the first may be a dead one's last words", () => {
-    const solo = new Solo();
-    solo.append(2n, 2, { index: 1, epoch: 1 }, []);
-    solo.step({ type: "linkLost", peer: 2n });
-    const granted = solo.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
+    const harness = new RaftHarness();
+    harness.append(2n, 2, { index: 1, epoch: 1 }, []);
+    harness.step({ type: "linkLost", peer: 2n });
+    const granted = harness.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
     assert.equal(ofType(granted.sent, "preVoteResponse")[0]?.message.granted, true);
-    solo.append(2n, 2, { index: 1, epoch: 1 }, []);
-    const refused = solo.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
+    harness.append(2n, 2, { index: 1, epoch: 1 }, []);
+    const refused = harness.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
     assert.equal(ofType(refused.sent, "preVoteResponse")[0]?.message.granted, false);
-    assert.equal(solo.tick(1).wakeAt, solo.now - 1 + 200);
-    solo.append(2n, 2, { index: 1, epoch: 1 }, []);
-    assert.equal(solo.tick(1).wakeAt, null);
+    assert.equal(harness.tick(1).wakeAt, harness.now - 1 + 200);
+    harness.append(2n, 2, { index: 1, epoch: 1 }, []);
+    assert.equal(harness.tick(1).wakeAt, null);
   });
 
   it("tells the owner when to tick, and gives up after three tries", () => {
-    const solo = new Solo();
-    solo.append(2n, 2, { index: 1, epoch: 1 }, []);
-    let { wakeAt } = solo.step({ type: "linkLost", peer: 2n });
-    assert.ok(wakeAt !== null && wakeAt > solo.now && wakeAt < solo.now + 30);
-    let tries = 0;
+    const harness = new RaftHarness();
+    harness.append(2n, 2, { index: 1, epoch: 1 }, []);
+    let { wakeAt } = harness.step({ type: "linkLost", peer: 2n });
+    assert.ok(wakeAt !== null && wakeAt > harness.now && wakeAt < harness.now + 30);
+    let attempts = 0;
     while (wakeAt !== null) {
-      const effects = solo.tick(Math.max(0, wakeAt - solo.now));
-      if (ofType(effects.sent, "preVote").length > 0) tries++;
+      const effects = harness.tick(Math.max(0, wakeAt - harness.now));
+      if (ofType(effects.sent, "preVote").length > 0) attempts++;
       wakeAt = effects.wakeAt;
     }
-    assert.equal(tries, 3);
-    solo.step({ type: "linkLost", peer: 2n });
-    assert.equal(solo.take().wakeAt, null);
+    assert.equal(attempts, 3);
+    harness.step({ type: "linkLost", peer: 2n });
+    assert.equal(harness.take().wakeAt, null);
   });
 });
 

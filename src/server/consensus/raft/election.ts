@@ -12,27 +12,27 @@
 import type { MemberId } from "../../../environment.ts";
 import { assert, InvariantViolation } from "../../../errors.ts";
 import { entryOverheadBytes } from "../common/entry-log.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { LeaderReads } from "../common/leader-reads.ts";
-import { appendOwn } from "../common/log-updates.ts";
-import { hearsQuorum } from "../common/peer-health.ts";
+import { appendAsLeader } from "../common/log-updates.ts";
+import { isQuorumActive } from "../common/peer-health.ts";
 import { EntryKind } from "../engine.ts";
 import { allMembers, allVoters, hasQuorum, voteOutcome } from "../membership.ts";
 import { addPeer } from "./leadership.ts";
 import type { Envelope, VoteRequest } from "./messages.ts";
-import { becomeFollower, drawElectionTimeout, enterEpoch, setLeader } from "./role.ts";
+import { becomeFollower, enterEpoch, resetElectionTimeout, setLeader } from "./role.ts";
 import type { RaftState } from "./state.ts";
 
 /** Elections ahead of the timeout that follow one loss of a leader; after them, timeouts decide. */
-const maxEarlyTries = 3;
+const maxEarlyAttempts = 3;
 
 /** Whether this member could be leader: it votes, and its disk can be relied on. */
-export function mayCampaign(s: RaftState): boolean {
-  return s.memberships.mayStand(s.id, s.commit) && !s.untrusted && !s.diskStalled;
+export function canCampaign(s: RaftState): boolean {
+  return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && !s.diskStalled;
 }
 
 /** Whether this member's promise to a leader forbids it to help elect `candidate` now. */
-function isPromised(s: RaftState, candidate: MemberId): boolean {
+function isBlockedByLease(s: RaftState, candidate: MemberId): boolean {
   return s.now < s.promiseUntil && candidate !== s.promisee;
 }
 
@@ -46,9 +46,9 @@ function isPromised(s: RaftState, candidate: MemberId): boolean {
  * answered, on the same clock that is compared here, and outlives a restart through the hard state, so a leader whose
  * lease has not run out has a quorum of members none of which reaches the lines below for another candidate.
  */
-function isBound(s: RaftState, candidate: MemberId): boolean {
-  if (isPromised(s, candidate)) return true;
-  if (s.lead !== null) return hearsQuorum(s, s.lead);
+function isBoundToLeader(s: RaftState, candidate: MemberId): boolean {
+  if (isBlockedByLease(s, candidate)) return true;
+  if (s.lead !== null) return isQuorumActive(s, s.lead);
   // Its own leader asks: it has resigned.
   if (s.leader === 0n || s.leader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.leaderContact + s.options.electionTimeoutMs;
@@ -56,53 +56,53 @@ function isBound(s: RaftState, candidate: MemberId): boolean {
 
 /** Looks at the clock; on everybody but a leader. */
 export function tickElection(s: RaftState): void {
-  const early = s.earlyAt !== null && s.now >= s.earlyAt && !mayWin(s);
+  const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUnopposedCandidate(s);
   if (!early && s.now < s.electionDeadline) return;
-  if (!mayCampaign(s)) {
-    s.earlyAt = null;
+  if (!canCampaign(s)) {
+    s.earlyElectionAt = null;
     s.electionDeadline = s.now + s.electionTimeoutMs;
     return;
   }
-  if (isPromised(s, s.id)) {
-    if (s.earlyAt !== null) s.earlyAt = s.promiseUntil;
+  if (isBlockedByLease(s, s.id)) {
+    if (s.earlyElectionAt !== null) s.earlyElectionAt = s.promiseUntil;
     s.electionDeadline = Math.max(s.electionDeadline, s.promiseUntil);
     return;
   }
   if (early) {
-    s.earlyTries++;
+    s.earlyAttempts++;
     const pause = s.options.heartbeatIntervalMs;
-    s.earlyAt = s.earlyTries < maxEarlyTries ? s.now + s.random.between(0.5 * pause, pause) : null;
+    s.earlyElectionAt = s.earlyAttempts < maxEarlyAttempts ? s.now + s.random.between(0.5 * pause, pause) : null;
   }
   startPreVote(s);
 }
 
 /** Whether a candidate should wait for votes. Once one is refused, another may stand in this epoch and the votes be split. */
-function mayWin(s: RaftState): boolean {
+function isUnopposedCandidate(s: RaftState): boolean {
   return s.role === "candidate" && ![...s.votes.values()].includes(false);
 }
 
 /** The link to a peer broke. If it was the leader's, an election follows at once. */
 export function onLeaderLinkLost(s: RaftState): void {
   s.leaderLinkLost = true;
-  hurryElection(s, 0);
+  scheduleEarlyElection(s, 0);
 }
 
 /**
  * Plans an election ahead of the timeout. Members wait for different times, the preferred and then the lower ids less,
  * so that they do not split the votes.
  */
-export function hurryElection(s: RaftState, delayMs: number): void {
-  if (s.earlyAt !== null || s.earlyTries >= maxEarlyTries || !mayCampaign(s)) return;
+export function scheduleEarlyElection(s: RaftState, delayMs: number): void {
+  if (s.earlyElectionAt !== null || s.earlyAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
   const rivals = allVoters(s.memberships.active).filter((id) => id !== s.leader && id !== s.id);
-  const rank = rivals.filter((id) => goesBefore(s, id)).length;
+  const rank = rivals.filter((id) => hasPrecedence(s, id)).length;
   const slot = s.options.heartbeatIntervalMs / 5;
   // A promise comes first; the others' ends a little later than one's own.
-  const free = isPromised(s, s.id) ? s.promiseUntil + slot / 2 : s.now;
-  s.earlyAt = Math.max(s.now + delayMs, free) + slot * rank + s.random.between(0, slot / 4);
+  const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + slot / 2 : s.now;
+  s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + slot * rank + s.random.between(0, slot / 4);
 }
 
 /** Whether a peer goes first where both could stand. */
-function goesBefore(s: RaftState, peer: MemberId): boolean {
+function hasPrecedence(s: RaftState, peer: MemberId): boolean {
   const own = s.options.priority;
   const priority = s.priorities.get(peer) ?? own;
   return priority > own || (priority === own && peer < s.id);
@@ -114,9 +114,9 @@ function startPreVote(s: RaftState): void {
   s.role = "preCandidate";
   s.votes.clear();
   s.votes.set(s.id, true);
-  drawElectionTimeout(s);
+  resetElectionTimeout(s);
   s.notice("debug", `starting a pre-vote for epoch ${s.epoch + 1}`);
-  askForVotes(s, "preVote", false, 0);
+  requestVotes(s, "preVote", false, 0);
   countVotes(s);
 }
 
@@ -127,13 +127,13 @@ export function startElection(s: RaftState, transfer: boolean): void {
   setLeader(s, 0n);
   s.votes.clear();
   s.ack = null;
-  drawElectionTimeout(s);
+  resetElectionTimeout(s);
   s.voteWrite = s.barrier;
   s.notice("info", `starting an election in epoch ${s.epoch}${transfer ? ", asked by the leader" : ""}`);
-  askForVotes(s, "vote", transfer, s.voteWrite);
+  requestVotes(s, "vote", transfer, s.voteWrite);
 }
 
-function askForVotes(s: RaftState, type: "preVote" | "vote", transfer: boolean, after: number): void {
+function requestVotes(s: RaftState, type: "preVote" | "vote", transfer: boolean, after: number): void {
   const { lastIndex, lastEpoch } = s.log;
   for (const id of allVoters(s.memberships.active)) {
     if (id !== s.id) s.send(id, { type, lastIndex, lastEpoch, transfer }, after);
@@ -144,8 +144,8 @@ function countVotes(s: RaftState): void {
   const outcome = voteOutcome(s.memberships.active, (id) => s.votes.get(id) ?? null);
   if (outcome === "pending") return;
   if (outcome === "lost") {
-    const no = [...s.votes].filter(([, granted]) => !granted).map(([id]) => name(id));
-    becomeFollower(s, s.epoch, 0n, `refused by ${no.join(", ")}`);
+    const rejecters = [...s.votes].filter(([, granted]) => !granted).map(([id]) => formatId(id));
+    becomeFollower(s, s.epoch, 0n, `refused by ${rejecters.join(", ")}`);
   } else if (s.role === "preCandidate") {
     startElection(s, false);
   } else {
@@ -163,41 +163,43 @@ export function onVoteDurable(s: RaftState): void {
 export function onPreVote(s: RaftState, from: MemberId, envelope: Envelope, m: VoteRequest): void {
   const proposedEpoch = envelope.epoch + 1;
   // A vote must become durable: who can't write would promise one that never comes, and the epoch would rise in vain.
-  const couldVote = !s.untrusted && !s.diskStalled && !isBound(s, from);
-  const granted = proposedEpoch > s.epoch && couldVote && logSuffices(s, m);
+  const couldVote = !s.untrusted && !s.diskStalled && !isBoundToLeader(s, from);
+  const granted = proposedEpoch > s.epoch && couldVote && isLogUpToDate(s, m);
   // Both ask at once: one of them waits, or both would stand and split the votes.
-  if (granted && s.role === "preCandidate" && goesBefore(s, from)) {
-    becomeFollower(s, s.epoch, 0n, `${name(from)} takes precedence`);
+  if (granted && s.role === "preCandidate" && hasPrecedence(s, from)) {
+    becomeFollower(s, s.epoch, 0n, `${formatId(from)} takes precedence`);
   }
   // Whoever was found fit goes first.
-  if (granted && s.earlyAt !== null) s.earlyAt = Math.max(s.earlyAt, s.now + 0.5 * s.options.heartbeatIntervalMs);
+  if (granted && s.earlyElectionAt !== null)
+    s.earlyElectionAt = Math.max(s.earlyElectionAt, s.now + 0.5 * s.options.heartbeatIntervalMs);
   // The answer carries this member's own epoch, so that one that lags behind catches up (etcd#8501).
   s.send(from, { type: "preVoteResponse", proposedEpoch, granted });
 }
 
 export function onVote(s: RaftState, from: MemberId, envelope: Envelope, m: VoteRequest): void {
-  if (envelope.epoch < s.epoch || (!m.transfer && isBound(s, from))) {
+  if (envelope.epoch < s.epoch || (!m.transfer && isBoundToLeader(s, from))) {
     s.send(from, { type: "voteResponse", granted: false });
     return;
   }
   if (envelope.epoch > s.epoch)
-    becomeFollower(s, envelope.epoch, 0n, `${name(from)} is a candidate in epoch ${envelope.epoch}`);
-  const free = s.vote === from || (s.vote === 0n && s.leader === 0n);
-  const granted = free && !s.untrusted && logSuffices(s, m);
+    becomeFollower(s, envelope.epoch, 0n, `${formatId(from)} is a candidate in epoch ${envelope.epoch}`);
+  const canVote = s.vote === from || (s.vote === 0n && s.leader === 0n);
+  const granted = canVote && !s.untrusted && isLogUpToDate(s, m);
   if (granted) {
     if (s.vote === 0n) {
       s.vote = from;
       s.saveState();
     }
     s.electionDeadline = s.now + s.electionTimeoutMs;
-    if (s.earlyAt !== null) s.earlyAt = Math.max(s.earlyAt, s.now + 2 * s.options.heartbeatIntervalMs);
-    s.notice("info", `votes for ${name(from)} in epoch ${s.epoch}`, { candidate: name(from) });
+    if (s.earlyElectionAt !== null)
+      s.earlyElectionAt = Math.max(s.earlyElectionAt, s.now + 2 * s.options.heartbeatIntervalMs);
+    s.notice("info", `votes for ${formatId(from)} in epoch ${s.epoch}`, { candidate: formatId(from) });
   }
   s.send(from, { type: "voteResponse", granted }, s.barrier);
 }
 
-function logSuffices(s: RaftState, m: VoteRequest): boolean {
-  return s.log.isAtMost({ epoch: m.lastEpoch, index: m.lastIndex });
+function isLogUpToDate(s: RaftState, m: VoteRequest): boolean {
+  return s.log.isUpToDate({ epoch: m.lastEpoch, index: m.lastIndex });
 }
 
 export function onPreVoteResponse(s: RaftState, from: MemberId, proposedEpoch: number, granted: boolean): boolean {
@@ -221,18 +223,18 @@ function recordVote(s: RaftState, from: MemberId, granted: boolean): void {
 
 function becomeLeader(s: RaftState): void {
   if (!(s.role === "candidate" && s.vote === s.id))
-    throw new InvariantViolation(`a ${s.role} that voted for ${name(s.vote)} cannot lead`);
+    throw new InvariantViolation(`a ${s.role} that voted for ${formatId(s.vote)} cannot lead`);
   assert(
     hasQuorum(s.memberships.active, (id) => s.votes.get(id) === true),
     "elected without a quorum",
   );
   const { options, log, now } = s;
   const voters = allVoters(s.memberships.active);
-  const yes = voters.filter((id) => s.votes.get(id) === true).length;
+  const grantedVotes = voters.filter((id) => s.votes.get(id) === true).length;
   const pending = log.lastIndex - s.commit;
   s.role = "leader";
   s.votes.clear();
-  s.earlyAt = null;
+  s.earlyElectionAt = null;
   s.lead = {
     progress: new Map(),
     noopIndex: log.lastIndex + 1,
@@ -249,6 +251,8 @@ function becomeLeader(s: RaftState): void {
   for (const id of allMembers(s.memberships.active)) {
     if (id !== s.id) addPeer(s, s.lead, id, s.lead.noopIndex);
   }
-  s.notice("info", `won the election in epoch ${s.epoch} with ${yes} of ${voters.length} votes`, { votes: yes });
-  appendOwn(s, s.lead, EntryKind.noop, new Uint8Array(0));
+  s.notice("info", `won the election in epoch ${s.epoch} with ${grantedVotes} of ${voters.length} votes`, {
+    votes: grantedVotes,
+  });
+  appendAsLeader(s, s.lead, EntryKind.noop, new Uint8Array(0));
 }

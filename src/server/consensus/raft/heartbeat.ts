@@ -6,13 +6,13 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { advanceCommit } from "../common/log-updates.ts";
-import { admitResponse } from "../common/peer-health.ts";
+import { acceptResponse } from "../common/peer-health.ts";
 import { confirmReads } from "../common/reads.ts";
 import type { Heartbeat, HeartbeatResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
-import { hearLeader } from "./role.ts";
+import { onLeaderMessage } from "./role.ts";
 import { sendAppend } from "./sending.ts";
 import type { RaftState } from "./state.ts";
 
@@ -28,7 +28,7 @@ export function onHeartbeatResponse(
   const { lead } = s;
   const p = lead?.progress.get(from);
   if (lead === null || p === undefined || m.round > lead.heartbeatRound || m.sentAt > s.now) return false;
-  if (!admitResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
+  if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.round);
   // The drift allowed for is that of this member's own election timeout: of a longer promise no more counts.
   const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
@@ -43,8 +43,8 @@ export function onHeartbeatResponse(
 
 /** Reads start rounds far more often than messages are lost, so the check is rate-limited. */
 function checkForLoss(s: RaftState, p: Progress): void {
-  const waits = p.windowFull || (p.match < s.log.lastIndex && p.next > s.log.lastIndex);
-  if (!waits || s.now < p.nextLossCheck) return;
+  const isAwaitingAck = p.windowFull || (p.match < s.log.lastIndex && p.next > s.log.lastIndex);
+  if (!isAwaitingAck || s.now < p.nextLossCheck) return;
   p.nextLossCheck = s.now + s.options.heartbeatIntervalMs / 2;
   sendAppend(s, p);
 }
@@ -57,7 +57,7 @@ export function onHeartbeat(s: RaftState, from: MemberId, epoch: number, m: Hear
     s.send(from, { type: "heartbeatResponse", session: m.session, round: 0, sentAt: 0, promiseMs: 0 });
     return true;
   }
-  if (!hearLeader(s, from, epoch)) return false;
+  if (!onLeaderMessage(s, from, epoch)) return false;
   // The epoch makes sure that this log holds the leader's entry there: a peer that lost data may hold another.
   if (m.commitIndex > s.commit && s.log.epochAt(m.commitIndex) === m.commitEpoch) advanceCommit(s, m.commitIndex);
   if (m.trusted && s.untrusted && m.toIncarnation === s.incarnation) {
@@ -65,9 +65,9 @@ export function onHeartbeat(s: RaftState, from: MemberId, epoch: number, m: Hear
     // Whatever vote of this epoch was lost: it can only have gone to the leader that there is.
     if (s.vote === 0n) s.vote = from;
     s.saveState();
-    s.notice("info", `${name(from)} has brought this member up to date: it can vote again`, {});
+    s.notice("info", `${formatId(from)} has brought this member up to date: it can vote again`, {});
   }
-  if (!m.answer) return true;
+  if (!m.wantsResponse) return true;
   const promiseMs = s.givenPromiseMs;
   if (promiseMs > 0) {
     s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);

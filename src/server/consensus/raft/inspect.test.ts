@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
-import type { PeekedMessage } from "../inspect.ts";
+import type { InspectedMessage } from "../inspect.ts";
 import { command } from "../testing/raft-harness.ts";
 import { encodeHardState, noHardState } from "./hard-state.ts";
 import { raftPeek } from "./inspect.ts";
@@ -10,41 +10,44 @@ import { encodeMessage, type Message } from "./messages.ts";
 const epoch = 2 ** 40 + 3;
 const head = (message: Message): Uint8Array =>
   encodeMessage({ epoch, incarnation: 9, priority: -1, untrusted: true, stalled: false }, message)[0] as Uint8Array;
-const nothing = { vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 } as const;
-const far = 2 ** 45 + 7;
+const defaults = { vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 } as const;
+const largeIndex = 2 ** 45 + 7;
 
 describe("peeking into Raft", () => {
   it("finds what a message says about its sender's disk, in its first piece", () => {
-    const cases: [Message, Partial<PeekedMessage>][] = [
+    const cases: [Message, Partial<InspectedMessage>][] = [
       [{ type: "voteResponse", granted: true }, { vote: "receiver" }],
       [{ type: "voteResponse", granted: false }, {}],
       [
-        { type: "vote", lastIndex: far, lastEpoch: 5, transfer: true },
-        { vote: "sender", holds: far, holdsEpoch: 5 },
+        { type: "vote", lastIndex: largeIndex, lastEpoch: 5, transfer: true },
+        { vote: "sender", holds: largeIndex, holdsEpoch: 5 },
       ],
-      [{ type: "preVote", lastIndex: far, lastEpoch: 5, transfer: false }, {}],
+      [{ type: "preVote", lastIndex: largeIndex, lastEpoch: 5, transfer: false }, {}],
       [{ type: "preVoteResponse", proposedEpoch: 4, granted: true }, {}],
       [
-        { type: "appendResponse", session: 1, ok: true, index: far, hintIndex: 0, hintEpoch: 0, lastIndex: 9 },
-        { holds: far },
+        { type: "appendResponse", session: 1, ok: true, index: largeIndex, hintIndex: 0, hintEpoch: 0, lastIndex: 9 },
+        { holds: largeIndex },
       ],
-      [{ type: "appendResponse", session: 1, ok: false, index: far, hintIndex: 0, hintEpoch: 0, lastIndex: 9 }, {}],
+      [
+        { type: "appendResponse", session: 1, ok: false, index: largeIndex, hintIndex: 0, hintEpoch: 0, lastIndex: 9 },
+        {},
+      ],
       [
         {
           type: "append",
           session: 1,
-          prevIndex: far,
+          prevIndex: largeIndex,
           prevEpoch: 1,
           commit: 1,
           entries: [command(2, 8), command(2, 9)],
         },
-        { lastEntry: far + 2 },
+        { lastEntry: largeIndex + 2 },
       ],
       [{ type: "heartbeatResponse", session: 1, round: 2, sentAt: 0.5, promiseMs: 900 }, { promiseMs: 900 }],
       [{ type: "timeoutNow" }, {}],
     ];
-    for (const [message, said] of cases) {
-      assert.deepEqual(raftPeek.message(head(message)), { ...nothing, type: message.type, epoch, ...said });
+    for (const [message, expected] of cases) {
+      assert.deepEqual(raftPeek.message(head(message)), { ...defaults, type: message.type, epoch, ...expected });
     }
   });
 

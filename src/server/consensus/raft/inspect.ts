@@ -3,7 +3,7 @@
  * messages.ts. Read in place, without a reader's objects: a simulation does it twice for every message.
  */
 import { DecodeError } from "../bytes.ts";
-import type { EnginePeek, PeekedMessage, PeekedState } from "../inspect.ts";
+import type { EngineInspector, InspectedMessage, InspectedState } from "../inspect.ts";
 import { decodeHardState } from "./hard-state.ts";
 import { type Message, typeNumbers } from "./messages.ts";
 
@@ -37,31 +37,31 @@ function u53(bytes: Uint8Array, at: number): number {
   return u32(bytes, at) + u32(bytes, at + 4) * 4294967296;
 }
 
-function peekMessage(bytes: Uint8Array): PeekedMessage | null {
+function peekMessage(bytes: Uint8Array): InspectedMessage | null {
   const layout = layouts[bytes[1] ?? 0];
   if (layout === undefined || bytes.length < layout.size) return null;
   const { type } = layout;
   const flag = ((bytes[2] as number) & 1) !== 0;
   const epoch = u53(bytes, 12);
   const body = headerSize;
-  const said = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
+  const base = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
   switch (type) {
     case "append":
-      return { ...said, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 28) };
+      return { ...base, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 28) };
     case "appendResponse":
-      return flag ? { ...said, holds: u53(bytes, body + 4) } : said;
+      return flag ? { ...base, holds: u53(bytes, body + 4) } : base;
     case "heartbeatResponse":
-      return { ...said, promiseMs: u32(bytes, body + 20) };
+      return { ...base, promiseMs: u32(bytes, body + 20) };
     case "vote":
-      return { ...said, vote: "sender", holds: u53(bytes, body), holdsEpoch: u53(bytes, body + 8) };
+      return { ...base, vote: "sender", holds: u53(bytes, body), holdsEpoch: u53(bytes, body + 8) };
     case "voteResponse":
-      return flag ? { ...said, vote: "receiver" } : said;
+      return flag ? { ...base, vote: "receiver" } : base;
     default:
-      return said;
+      return base;
   }
 }
 
-function peekState(bytes: Uint8Array): PeekedState | null {
+function peekState(bytes: Uint8Array): InspectedState | null {
   try {
     return decodeHardState(bytes);
   } catch (error) {
@@ -70,4 +70,4 @@ function peekState(bytes: Uint8Array): PeekedState | null {
   }
 }
 
-export const raftPeek: EnginePeek = { message: peekMessage, state: peekState };
+export const raftPeek: EngineInspector = { message: peekMessage, state: peekState };

@@ -1,14 +1,14 @@
 /** The invariants that Raft adds to those of ../common/invariants.ts. */
 
 import type { MemberId } from "../../../environment.ts";
-import { BaseBefore, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
+import { BasePreviousState, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
 import type { RaftState } from "./state.ts";
 
-export class Before extends BaseBefore {
+export class PreviousState extends BasePreviousState {
   vote: MemberId = 0n;
 
-  override remember(s: RaftState): void {
-    super.remember(s);
+  override capture(s: RaftState): void {
+    super.capture(s);
     this.vote = s.vote;
   }
 }
@@ -27,7 +27,7 @@ export function checkBasic(s: RaftState): void {
   must(log.lastEpoch === s.epoch, "the leader's last entry is not of its epoch", s);
 }
 
-export function checkChange(before: Before, s: RaftState): void {
+export function checkChange(before: PreviousState, s: RaftState): void {
   checkCommonChange(before, s);
   if (s.epoch !== before.epoch) return;
   must(before.vote === 0n || s.vote === before.vote, "two votes in one epoch", s);

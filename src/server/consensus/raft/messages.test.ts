@@ -47,7 +47,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     sentAt: fc.double({ noNaN: true, noDefaultInfinity: true }),
     commitIndex: nat,
     commitEpoch: nat,
-    answer: fc.boolean(),
+    wantsResponse: fc.boolean(),
     trusted: fc.boolean(),
   }),
   plain({
@@ -70,7 +70,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   plain({ type: fc.constant("readResponse" as const), token: nat, index: nat, ok: fc.boolean() }),
 );
 
-const some: Envelope = { epoch: 9, incarnation: 1, priority: 0, untrusted: false, stalled: false };
+const sampleEnvelope: Envelope = { epoch: 9, incarnation: 1, priority: 0, untrusted: false, stalled: false };
 
 /** fast-check's records have no prototype, decoded objects do. */
 function plain<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
@@ -93,7 +93,14 @@ describe("messages", () => {
       { epoch: 4, index: 6, kind: EntryKind.noop, data: new Uint8Array(0) },
       command(4, 7),
     ];
-    const pieces = encodeMessage(some, { type: "append", session: 1, prevIndex: 4, prevEpoch: 3, commit: 2, entries });
+    const pieces = encodeMessage(sampleEnvelope, {
+      type: "append",
+      session: 1,
+      prevIndex: 4,
+      prevEpoch: 3,
+      commit: 2,
+      entries,
+    });
     assert.equal(pieces.length, 3);
     assert.equal(pieces[1], entries[0]?.data);
     assert.equal(pieces[2], entries[2]?.data);
@@ -128,7 +135,7 @@ describe("messages", () => {
   });
 
   const appendOf = (entries: readonly Entry[], prevEpoch = 2): Uint8Array =>
-    joined(encodeMessage(some, { type: "append", session: 1, prevIndex: 4, prevEpoch, commit: 0, entries }));
+    joined(encodeMessage(sampleEnvelope, { type: "append", session: 1, prevIndex: 4, prevEpoch, commit: 0, entries }));
 
   it("with entries that no leader could hold, are refused", () => {
     assert.throws(
@@ -150,7 +157,7 @@ describe("messages", () => {
   });
 
   it("of another version, type or stance, or from nobody's incarnation, are refused", () => {
-    const bytes = joined(encodeMessage(some, { type: "timeoutNow" }));
+    const bytes = joined(encodeMessage(sampleEnvelope, { type: "timeoutNow" }));
     const changed = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
     assert.throws(() => decodeMessage(changed(0, 2)), /version 2/);
     assert.throws(() => decodeMessage(changed(1, 99)), /message type 99/);

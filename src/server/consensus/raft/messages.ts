@@ -68,7 +68,7 @@ export interface Heartbeat {
   readonly commitIndex: number;
   /** With its epoch, a commit index is safe to tell even a peer whose log is not known. */
   readonly commitEpoch: number;
-  readonly answer: boolean;
+  readonly wantsResponse: boolean;
   /** The receiver, in the incarnation named, has again everything it ever acknowledged. */
   readonly trusted: boolean;
 }
@@ -105,7 +105,7 @@ export type Message =
 
 const version = 1;
 /** No group gets here by holding elections; leaves room to go on counting. */
-const largestEpoch = 2 ** 52;
+const maxEpoch = 2 ** 52;
 const headerSize = 20;
 
 export const typeNumbers: { readonly [T in Message["type"]]: number } = {
@@ -122,7 +122,7 @@ export const typeNumbers: { readonly [T in Message["type"]]: number } = {
   readResponse: 11,
 };
 
-function start(envelope: Envelope, type: Message["type"], flags: number, bodySize: number): ByteWriter {
+function writeHeader(envelope: Envelope, type: Message["type"], flags: number, bodySize: number): ByteWriter {
   const writer = new ByteWriter(headerSize + bodySize);
   writer.u8(version);
   writer.u8(typeNumbers[type]);
@@ -140,7 +140,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     case "append":
       return encodeAppend(envelope, message);
     case "appendResponse": {
-      const writer = start(envelope, message.type, message.ok ? 1 : 0, 36);
+      const writer = writeHeader(envelope, message.type, message.ok ? 1 : 0, 36);
       writer.u32(message.session);
       writer.u53(message.index);
       writer.u53(message.hintIndex);
@@ -149,7 +149,12 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       return [writer.finish()];
     }
     case "heartbeat": {
-      const writer = start(envelope, message.type, (message.answer ? 1 : 0) | (message.trusted ? 2 : 0), 40);
+      const writer = writeHeader(
+        envelope,
+        message.type,
+        (message.wantsResponse ? 1 : 0) | (message.trusted ? 2 : 0),
+        40,
+      );
       writer.u32(message.session);
       writer.u32(message.toIncarnation);
       writer.u53(message.round);
@@ -159,7 +164,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       return [writer.finish()];
     }
     case "heartbeatResponse": {
-      const writer = start(envelope, message.type, 0, 24);
+      const writer = writeHeader(envelope, message.type, 0, 24);
       writer.u32(message.session);
       writer.u53(message.round);
       writer.f64(message.sentAt);
@@ -168,27 +173,27 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     }
     case "preVote":
     case "vote": {
-      const writer = start(envelope, message.type, message.transfer ? 1 : 0, 16);
+      const writer = writeHeader(envelope, message.type, message.transfer ? 1 : 0, 16);
       writer.u53(message.lastIndex);
       writer.u53(message.lastEpoch);
       return [writer.finish()];
     }
     case "preVoteResponse": {
-      const writer = start(envelope, message.type, message.granted ? 1 : 0, 8);
+      const writer = writeHeader(envelope, message.type, message.granted ? 1 : 0, 8);
       writer.u53(message.proposedEpoch);
       return [writer.finish()];
     }
     case "voteResponse":
-      return [start(envelope, message.type, message.granted ? 1 : 0, 0).finish()];
+      return [writeHeader(envelope, message.type, message.granted ? 1 : 0, 0).finish()];
     case "timeoutNow":
-      return [start(envelope, message.type, 0, 0).finish()];
+      return [writeHeader(envelope, message.type, 0, 0).finish()];
     case "readRequest": {
-      const writer = start(envelope, message.type, 0, 8);
+      const writer = writeHeader(envelope, message.type, 0, 8);
       writer.u53(message.token);
       return [writer.finish()];
     }
     case "readResponse": {
-      const writer = start(envelope, message.type, message.ok ? 1 : 0, 16);
+      const writer = writeHeader(envelope, message.type, message.ok ? 1 : 0, 16);
       writer.u53(message.token);
       writer.u53(message.index);
       return [writer.finish()];
@@ -198,7 +203,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
 
 function encodeAppend(envelope: Envelope, message: AppendMessage): Uint8Array[] {
   const { entries } = message;
-  const writer = start(envelope, message.type, 0, 32 + entryHeaderSize * entries.length);
+  const writer = writeHeader(envelope, message.type, 0, 32 + entryHeaderSize * entries.length);
   writer.u32(message.session);
   writer.u53(message.prevIndex);
   writer.u53(message.prevEpoch);
@@ -213,14 +218,20 @@ export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope;
   if (found !== version) throw new DecodeError(`message version ${found} is not supported, expected ${version}`);
   const type = reader.u8();
   const flags = reader.u8();
-  const stance = reader.u8();
-  if (stance > 3) throw new DecodeError(`unknown sender flags ${stance}`);
+  const senderFlags = reader.u8();
+  if (senderFlags > 3) throw new DecodeError(`unknown sender flags ${senderFlags}`);
   const priority = reader.i32();
   const incarnation = reader.u32();
   if (incarnation === 0) throw new DecodeError("incarnation 0");
   const epoch = reader.u53();
-  if (epoch > largestEpoch) throw new DecodeError(`epoch ${epoch} is out of range`);
-  const envelope = { epoch, incarnation, priority, untrusted: (stance & 1) !== 0, stalled: (stance & 2) !== 0 };
+  if (epoch > maxEpoch) throw new DecodeError(`epoch ${epoch} is out of range`);
+  const envelope = {
+    epoch,
+    incarnation,
+    priority,
+    untrusted: (senderFlags & 1) !== 0,
+    stalled: (senderFlags & 2) !== 0,
+  };
   if (flags > (type === typeNumbers.heartbeat ? 3 : 1)) throw new DecodeError(`unknown flags ${flags}`);
   const message = decodeBody(reader, type, flags, epoch);
   reader.end();
@@ -245,7 +256,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, epoch: numb
     case typeNumbers.heartbeat:
       return {
         type: "heartbeat",
-        answer: flag,
+        wantsResponse: flag,
         trusted: (flags & 2) !== 0,
         session: reader.u32(),
         toIncarnation: reader.u32(),

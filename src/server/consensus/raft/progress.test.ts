@@ -7,12 +7,12 @@ const progress = (): Progress => new Progress(2n, { learner: false, next: 5, now
 describe("Progress", () => {
   it("probes with one message at a time", () => {
     const p = progress();
-    assert.equal(p.maySend, true);
+    assert.equal(p.canSend, true);
     p.sent(6, 10);
-    assert.deepEqual([p.maySend, p.next, p.inflightMessages], [false, 5, 0]);
+    assert.deepEqual([p.canSend, p.next, p.inflightMessages], [false, 5, 0]);
     p.acknowledged(6);
     p.becomeReplicate();
-    assert.deepEqual([p.maySend, p.match, p.next], [true, 6, 7]);
+    assert.deepEqual([p.canSend, p.match, p.next], [true, 6, 7]);
   });
 
   it("replicates within a window of messages and of bytes", () => {
@@ -20,16 +20,16 @@ describe("Progress", () => {
     p.acknowledged(4);
     p.becomeReplicate();
     p.sent(5, 10);
-    assert.deepEqual([p.maySend, p.next], [true, 6]);
+    assert.deepEqual([p.canSend, p.next], [true, 6]);
     p.sent(6, 10);
-    assert.deepEqual([p.maySend, p.inflightMessages, p.inflightBytes], [false, 2, 20]);
+    assert.deepEqual([p.canSend, p.inflightMessages, p.inflightBytes], [false, 2, 20]);
     assert.equal(p.acknowledged(5), true);
-    assert.deepEqual([p.maySend, p.inflightMessages, p.inflightBytes], [true, 1, 10]);
+    assert.deepEqual([p.canSend, p.inflightMessages, p.inflightBytes], [true, 1, 10]);
     p.sent(7, 200);
     p.acknowledged(6);
-    assert.equal(p.maySend, false, "one large message fills the window by bytes");
+    assert.equal(p.canSend, false, "one large message fills the window by bytes");
     p.acknowledged(7);
-    assert.deepEqual([p.maySend, p.inflightBytes], [true, 0]);
+    assert.deepEqual([p.canSend, p.inflightBytes], [true, 0]);
   });
 
   it("an older acknowledgement changes nothing", () => {
@@ -51,7 +51,7 @@ describe("Progress", () => {
   it("sends nothing while a snapshot is on its way", () => {
     const p = progress();
     p.becomeSnapshot(4);
-    assert.equal(p.maySend, false);
+    assert.equal(p.canSend, false);
     assert.throws(() => p.sent(5, 1), /while a snapshot is on its way/);
   });
 

@@ -24,7 +24,7 @@ export class Progress extends BaseProgress {
   /** replicate: the earliest time for the next empty message that detects lost ones. */
   nextLossCheck: number = Number.NEGATIVE_INFINITY;
 
-  get maySend(): boolean {
+  get canSend(): boolean {
     switch (this.state) {
       case "probe":
         return !this.paused;

@@ -5,35 +5,35 @@ import { InvariantViolation, QuorateError } from "../../../errors.ts";
 import type { EngineOptions, Input } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { defaultEngine } from "../testing/cluster.ts";
-import { command, membershipEntry, ofType, Solo } from "../testing/raft-harness.ts";
+import { command, membershipEntry, ofType, RaftHarness } from "../testing/raft-harness.ts";
 import { genesis } from "./genesis.ts";
-import { Before, checkBasic, checkChange } from "./invariants.ts";
+import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
 import type { Message } from "./messages.ts";
 import { Raft } from "./raft.ts";
 import { RaftState } from "./state.ts";
 
-const nothing = { state: null, snapshot: null, entries: [], untrusted: false };
+const emptyStart = { state: null, snapshot: null, entries: [], untrusted: false };
 
 describe("a Raft engine's start", () => {
   it("from genesis gives out entry 1 and knows the members", () => {
     const first = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
-    const engine = new Raft({ ...defaultEngine, id: 1n, seed: 1 }, { ...nothing, ...first }, 0);
+    const engine = new Raft({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, ...first }, 0);
     assert.deepEqual(engine.effects().committed, first.entries);
     assert.deepEqual([engine.status.epoch, engine.status.membership], [1, createMembership([1n, 2n])]);
     assert.throws(() => genesis(createMembership([]), new Uint8Array()), /no voter/);
   });
 
   it("from nothing waits to be told", () => {
-    const engine = new Raft({ ...defaultEngine, id: 1n, seed: 1 }, nothing, 0);
+    const engine = new Raft({ ...defaultEngine, id: 1n, seed: 1 }, emptyStart, 0);
     for (let now = 0; now < 10_000; now += 50) engine.step({ type: "tick" }, now);
     assert.deepEqual([engine.status.role, engine.status.epoch, engine.status.lastIndex], ["follower", 0, 0]);
     assert.equal(engine.effects().write, null);
   });
 
   it("gives out what it knew to be committed, at once", () => {
-    const solo = new Solo({ epochs: [1, 1, 1], state: { commit: 3 } });
+    const harness = new RaftHarness({ epochs: [1, 1, 1], state: { commit: 3 } });
     assert.deepEqual(
-      solo.take().committed.map(({ index }) => index),
+      harness.take().committed.map(({ index }) => index),
       [1, 2, 3],
     );
   });
@@ -49,7 +49,7 @@ describe("a Raft engine's start", () => {
       [{ priority: 0.5 }, /priority is 0.5/],
     ];
     for (const [options, pattern] of wrong) {
-      const make = (): Raft => new Raft({ ...defaultEngine, id: 1n, seed: 1, ...options }, nothing, 0);
+      const make = (): Raft => new Raft({ ...defaultEngine, id: 1n, seed: 1, ...options }, emptyStart, 0);
       assert.throws(
         make,
         (error) => error instanceof QuorateError && error.code === "CONFIG" && pattern.test(error.message),
@@ -59,15 +59,15 @@ describe("a Raft engine's start", () => {
 
   it("refuses a state that it did not write", () => {
     const make = (): Raft =>
-      new Raft({ ...defaultEngine, id: 1n, seed: 1 }, { ...nothing, state: new Uint8Array(3) }, 0);
+      new Raft({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, state: new Uint8Array(3) }, 0);
     assert.throws(make, (error) => error instanceof QuorateError && error.code === "CORRUPT");
   });
 });
 
 describe("a Raft engine's effects", () => {
   it("are empty when there is nothing to do", () => {
-    const solo = new Solo();
-    solo.take();
+    const harness = new RaftHarness();
+    harness.take();
     const {
       write,
       messages,
@@ -80,7 +80,7 @@ describe("a Raft engine's effects", () => {
       notices,
       statusChanged,
       wakeAt,
-    } = solo.take();
+    } = harness.take();
     assert.deepEqual(
       [
         write,
@@ -100,17 +100,17 @@ describe("a Raft engine's effects", () => {
   });
 
   it("tell of each change of status once", () => {
-    const solo = new Solo();
-    solo.take();
-    assert.equal(solo.append(2n, 2, { index: 1, epoch: 1 }, []).statusChanged, true);
-    assert.equal(solo.append(2n, 2, { index: 1, epoch: 1 }, [command(2, 2)], 2).statusChanged, false);
-    assert.equal(solo.append(3n, 3, { index: 1, epoch: 1 }, []).statusChanged, true);
+    const harness = new RaftHarness();
+    harness.take();
+    assert.equal(harness.append(2n, 2, { index: 1, epoch: 1 }, []).statusChanged, true);
+    assert.equal(harness.append(2n, 2, { index: 1, epoch: 1 }, [command(2, 2)], 2).statusChanged, false);
+    assert.equal(harness.append(3n, 3, { index: 1, epoch: 1 }, []).statusChanged, true);
   });
 
   it("are the same for the same inputs and seed", () => {
     const run = (): unknown => {
-      const solo = new Solo();
-      return [solo.settle(), solo.propose(), solo.tick(100), solo.step({ type: "read", id: 1 })];
+      const harness = new RaftHarness();
+      return [harness.settle(), harness.propose(), harness.tick(100), harness.step({ type: "read", id: 1 })];
     };
     assert.deepEqual(run(), run());
   });
@@ -124,7 +124,7 @@ describe("a Raft engine's assertions", () => {
     ];
     for (const [input, pattern] of wrong) {
       assert.throws(
-        () => new Solo().step(input),
+        () => new RaftHarness().step(input),
         (error) => error instanceof InvariantViolation && pattern.test(error.message),
       );
     }
@@ -133,7 +133,7 @@ describe("a Raft engine's assertions", () => {
   const state = (): RaftState =>
     new RaftState(
       { ...defaultEngine, id: 1n, seed: 1 },
-      { ...nothing, entries: [membershipEntry(1, 1, createMembership([1n, 2n, 3n])), command(1, 2)] },
+      { ...emptyStart, entries: [membershipEntry(1, 1, createMembership([1n, 2n, 3n])), command(1, 2)] },
       0,
     );
 
@@ -148,9 +148,9 @@ describe("a Raft engine's assertions", () => {
       [(s) => (s.role = "candidate"), /another's vote: candidate 1 .* vote 0/],
     ];
     checkBasic(state());
-    for (const [harm, pattern] of broken) {
+    for (const [corrupt, pattern] of broken) {
       const s = state();
-      harm(s);
+      corrupt(s);
       assert.throws(() => checkBasic(s), pattern);
     }
   });
@@ -163,13 +163,13 @@ describe("a Raft engine's assertions", () => {
       [(s) => (s.leader = 3n), /two leaders in one epoch: .* leader 3/],
       [(s) => s.emitted--, /what was given out went back/],
     ];
-    for (const [harm, pattern] of broken) {
+    for (const [corrupt, pattern] of broken) {
       const s = state();
       Object.assign(s, { commit: 2, emitted: 1, vote: 2n, leader: 2n });
-      const before = new Before();
-      before.remember(s);
+      const before = new PreviousState();
+      before.capture(s);
       checkChange(before, s);
-      harm(s);
+      corrupt(s);
       assert.throws(() => checkChange(before, s), pattern);
     }
   });
@@ -177,18 +177,21 @@ describe("a Raft engine's assertions", () => {
 
 describe("remote input", () => {
   it("that is garbage is dropped and counted, and told of less and less often", () => {
-    const solo = new Solo();
-    let told = 0;
+    const harness = new RaftHarness();
+    let noticeCount = 0;
     for (let i = 0; i < 100; i++) {
-      told += solo.step({ type: "message", from: 2n, bytes: new Uint8Array(i) }).notices.length;
+      noticeCount += harness.step({ type: "message", from: 2n, bytes: new Uint8Array(i) }).notices.length;
     }
-    assert.deepEqual([solo.engine.status.droppedMessages, told], [100, 7]);
+    assert.deepEqual([harness.engine.status.droppedMessages, noticeCount], [100, 7]);
   });
 
   it("in one's own name, or nobody's, is dropped", () => {
-    const solo = new Solo();
+    const harness = new RaftHarness();
     const vote: Message = { type: "vote", lastIndex: 9, lastEpoch: 9, transfer: false };
-    assert.deepEqual([...solo.receive(1n, vote, { epoch: 5 }).sent, ...solo.receive(0n, vote, { epoch: 5 }).sent], []);
+    assert.deepEqual(
+      [...harness.receive(1n, vote, { epoch: 5 }).sent, ...harness.receive(0n, vote, { epoch: 5 }).sent],
+      [],
+    );
   });
 
   // Whatever well-formed messages come, in whatever order and role, an engine goes on. Positions are kept small so that
@@ -215,7 +218,7 @@ describe("remote input", () => {
       }),
     ),
     fc.tuple(small, small, fc.boolean(), fc.boolean()).map(
-      ([commitIndex, commitEpoch, answer, trusted]): Message => ({
+      ([commitIndex, commitEpoch, wantsResponse, trusted]): Message => ({
         type: "heartbeat",
         session: 1,
         toIncarnation: 1,
@@ -223,7 +226,7 @@ describe("remote input", () => {
         sentAt: 0,
         commitIndex,
         commitEpoch,
-        answer,
+        wantsResponse,
         trusted,
       }),
     ),
@@ -238,36 +241,36 @@ describe("remote input", () => {
     fc.constant<Message>({ type: "timeoutNow" }),
     small.map((token): Message => ({ type: "readRequest", token })),
   );
-  const happening = fc.oneof(
+  const event = fc.oneof(
     {
       weight: 6,
       arbitrary: fc.record({
-        what: fc.constant("message" as const),
+        kind: fc.constant("message" as const),
         from: peer,
         epoch,
         message,
         incarnation: fc.integer({ min: 1, max: 2 }),
       }),
     },
-    { weight: 2, arbitrary: fc.record({ what: fc.constant("time" as const), ms: fc.nat(600) }) },
-    { weight: 2, arbitrary: fc.record({ what: fc.constant("sync" as const) }) },
-    { weight: 1, arbitrary: fc.record({ what: fc.constant("propose" as const) }) },
-    { weight: 1, arbitrary: fc.record({ what: fc.constantFrom("linkLost" as const, "linkUp" as const), from: peer }) },
+    { weight: 2, arbitrary: fc.record({ kind: fc.constant("time" as const), ms: fc.nat(600) }) },
+    { weight: 2, arbitrary: fc.record({ kind: fc.constant("sync" as const) }) },
+    { weight: 1, arbitrary: fc.record({ kind: fc.constant("propose" as const) }) },
+    { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom("linkLost" as const, "linkUp" as const), from: peer }) },
   );
 
   it("that is well formed but makes no sense never stops an engine", () => {
     fc.assert(
-      fc.property(fc.array(happening, { maxLength: 60 }), (happenings) => {
-        const solo = new Solo({ epochs: [1, 2] });
-        for (const each of happenings) {
-          if (each.what === "time") solo.tick(each.ms);
-          else if (each.what === "sync") solo.sync();
-          else if (each.what === "propose") solo.propose();
-          else if (each.what !== "message") solo.step({ type: each.what, peer: each.from });
+      fc.property(fc.array(event, { maxLength: 60 }), (events) => {
+        const harness = new RaftHarness({ epochs: [1, 2] });
+        for (const each of events) {
+          if (each.kind === "time") harness.tick(each.ms);
+          else if (each.kind === "sync") harness.sync();
+          else if (each.kind === "propose") harness.propose();
+          else if (each.kind !== "message") harness.step({ type: each.kind, peer: each.from });
           else {
             const { message: m } = each;
             const newest = m.type === "append" ? Math.max(m.prevEpoch, m.entries.at(-1)?.epoch ?? 0) : 0;
-            solo.receive(each.from, m, { epoch: Math.max(each.epoch, newest), incarnation: each.incarnation });
+            harness.receive(each.from, m, { epoch: Math.max(each.epoch, newest), incarnation: each.incarnation });
           }
         }
       }),
@@ -276,13 +279,13 @@ describe("remote input", () => {
   });
 
   it("a member that speaks of an epoch of its own is answered only if it takes part", () => {
-    const solo = new Solo();
-    solo.settle();
-    solo.receive(9n, { type: "voteResponse", granted: false }, { epoch: 30 });
-    assert.equal(solo.engine.status.role, "leader");
-    const { notices } = solo.receive(2n, { type: "voteResponse", granted: false }, { epoch: 30 });
-    assert.equal(solo.engine.status.role, "follower");
+    const harness = new RaftHarness();
+    harness.settle();
+    harness.receive(9n, { type: "voteResponse", granted: false }, { epoch: 30 });
+    assert.equal(harness.engine.status.role, "leader");
+    const { notices } = harness.receive(2n, { type: "voteResponse", granted: false }, { epoch: 30 });
+    assert.equal(harness.engine.status.role, "follower");
     assert.ok(notices.some(({ message }) => message.includes("2 is in epoch 30")));
-    assert.equal(ofType(solo.tick(30).sent, "preVote").length, 2, "and stands again soon");
+    assert.equal(ofType(harness.tick(30).sent, "preVote").length, 2, "and stands again soon");
   });
 });

@@ -15,30 +15,30 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { BaseEngine, type Protocol, restoreState } from "../common/base-engine.ts";
-import { appendMembership, dismissDeparted } from "../common/joint-consensus.ts";
-import { appendOwn } from "../common/log-updates.ts";
+import { appendMembership, dropRemovedPeers } from "../common/joint-consensus.ts";
+import { appendAsLeader } from "../common/log-updates.ts";
 import { checkOptions } from "../common/options.ts";
 import { type Sender, sendPaced } from "../common/pacing.ts";
-import { blockedByStalledPeers, hearsQuorum } from "../common/peer-health.ts";
+import { blockedByStalledPeers, isQuorumActive } from "../common/peer-health.ts";
 import { readsNeedRound } from "../common/reads.ts";
 import { isOnlyVoter } from "../common/state.ts";
-import { preferOther, tickTransfer } from "../common/transfer.ts";
+import { maybeTransferToPreferred, tickTransfer } from "../common/transfer.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
 import { isJoint, isVoter } from "../membership.ts";
-import { drawConsequences } from "./after-step.ts";
+import { afterStep } from "./after-step.ts";
 import { onMessage } from "./dispatch.ts";
-import { hurryElection, onLeaderLinkLost, onVoteDurable, tickElection } from "./election.ts";
-import { Before, checkBasic, checkChange } from "./invariants.ts";
+import { onLeaderLinkLost, onVoteDurable, scheduleEarlyElection, tickElection } from "./election.ts";
+import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
 import { addPeer } from "./leadership.ts";
 import type { Progress } from "./progress.ts";
-import { countCommit, sendAcknowledgement } from "./replication.ts";
-import { becomeFollower, drawElectionTimeout } from "./role.ts";
-import { sendAppends, sendHeartbeat, startRound } from "./sending.ts";
+import { maybeCommit, sendAcknowledgement } from "./replication.ts";
+import { becomeFollower, resetElectionTimeout } from "./role.ts";
+import { sendAppends, sendHeartbeat, startHeartbeatRound } from "./sending.ts";
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
 import { type Leadership, RaftState } from "./state.ts";
 import { resign } from "./transfer.ts";
 
-const protocol: Protocol<RaftState, Leadership, Before> = {
+const protocol: Protocol<RaftState, Leadership, PreviousState> = {
   onMessage,
   onDurable,
   onSnapshotReceived,
@@ -47,11 +47,11 @@ const protocol: Protocol<RaftState, Leadership, Before> = {
   onLinkUp,
   tickElection,
   tickLeader,
-  afterGap,
+  afterPause,
   resign,
-  propose: appendOwn,
+  propose: appendAsLeader,
   proposeMembership: (s, lead, change, context) => appendMembership(s, lead, change.next, context, addPeer),
-  drawConsequences,
+  afterStep,
   checkBasic,
   checkChange,
   sendAcknowledgement,
@@ -59,7 +59,7 @@ const protocol: Protocol<RaftState, Leadership, Before> = {
   wakeTime,
 };
 
-export class Raft extends BaseEngine<RaftState, Leadership, Before> {
+export class Raft extends BaseEngine<RaftState, Leadership, PreviousState> {
   /**
    * @param start what the storage recovered.
    * @param now as in `step`.
@@ -68,45 +68,45 @@ export class Raft extends BaseEngine<RaftState, Leadership, Before> {
   constructor(options: EngineOptions, start: EngineStart, now: number) {
     checkOptions(options);
     const s = restoreState(() => new RaftState(options, start, now));
-    drawElectionTimeout(s);
+    resetElectionTimeout(s);
     // A single voter need not wait for the election timeout.
     if (isOnlyVoter(s)) s.electionDeadline = now;
-    super(protocol, s, new Before());
+    super(protocol, s, new PreviousState());
   }
 }
 
 /** When a notice or an early election is due; one that waits for a running candidacy has no time of its own. */
 function wakeTime(s: RaftState): number | null {
   if (s.lead !== null) return s.lead.noticeAt;
-  return s.earlyAt !== null && s.earlyAt > s.now && s.role !== "candidate" ? s.earlyAt : null;
+  return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
 }
 
-function afterGap(s: RaftState): void {
+function afterPause(s: RaftState): void {
   if (s.lead === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
   else heartbeat(s, s.lead);
 }
 
 function tickLeader(s: RaftState, lead: Leadership): void {
-  if (!hearsQuorum(s, lead)) {
+  if (!isQuorumActive(s, lead)) {
     const { electionTimeoutMs } = s.options;
     return becomeFollower(s, s.epoch, 0n, `no response from a quorum for ${electionTimeoutMs} ms`);
   }
   if (blockedByStalledPeers(s, lead)) return resign(s, lead, "too many reachable peers have stalled disks");
   tickTransfer(s, lead);
-  dismissDeparted(s, lead);
+  dropRemovedPeers(s, lead);
   if (s.now < lead.nextHeartbeat) return;
-  preferOther(s, lead, isJoint(s.membership));
+  maybeTransferToPreferred(s, lead, isJoint(s.membership));
   heartbeat(s, lead);
 }
 
 function heartbeat(s: RaftState, lead: Leadership): void {
   lead.nextHeartbeat = s.now + s.options.heartbeatIntervalMs;
-  startRound(s, lead);
+  startHeartbeatRound(s, lead);
 }
 
 function onDurable(s: RaftState): void {
   onVoteDurable(s);
-  if (s.lead !== null) countCommit(s, s.lead);
+  if (s.lead !== null) maybeCommit(s, s.lead);
 }
 
 function onLinkLost(s: RaftState, peer: MemberId): void {
@@ -129,16 +129,16 @@ function onLinkUp(s: RaftState, peer: MemberId): void {
     sendHeartbeat(s, lead, p, true);
   } else if (peer === s.leader) {
     s.leaderLinkLost = false;
-    s.earlyAt = null;
+    s.earlyElectionAt = null;
   } else if (s.leader === 0n && isVoter(s.memberships.active, peer)) {
     // A group that starts need not wait for a timeout; a heartbeat of a leader that exists comes first.
-    hurryElection(s, s.options.heartbeatIntervalMs);
+    scheduleEarlyElection(s, s.options.heartbeatIntervalMs);
   }
 }
 
 /** What a leader has to say at the end of a turn. */
 function sendAsLeader(s: RaftState, lead: Leadership): void {
-  if (readsNeedRound(s, lead)) startRound(s, lead);
+  if (readsNeedRound(s, lead)) startHeartbeatRound(s, lead);
   sendPaced(s, lead, sender);
 }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
-import { command, ofType, Solo } from "../testing/raft-harness.ts";
+import { command, ofType, RaftHarness } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
 
 const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
@@ -10,110 +10,112 @@ const first = { index: 1, epoch: 1 };
 
 describe("commit", () => {
   it("a leader counts itself only as far as its own log is durable, and may commit before that", () => {
-    const solo = new Solo();
-    solo.settle();
-    const { lastIndex } = solo.engine.status;
-    solo.propose();
-    assert.equal(solo.ack(2n, lastIndex + 1).committed.length, 0, "one peer, and a leader that has not synced");
-    assert.equal(solo.ack(3n, lastIndex + 1).committed.length, 1, "two peers are a quorum without it");
-    solo.propose();
-    solo.ack(2n, lastIndex + 2);
-    assert.equal(solo.sync().committed.length, 1);
+    const harness = new RaftHarness();
+    harness.settle();
+    const { lastIndex } = harness.engine.status;
+    harness.propose();
+    assert.equal(harness.ack(2n, lastIndex + 1).committed.length, 0, "one peer, and a leader that has not synced");
+    assert.equal(harness.ack(3n, lastIndex + 1).committed.length, 1, "two peers are a quorum without it");
+    harness.propose();
+    harness.ack(2n, lastIndex + 2);
+    assert.equal(harness.sync().committed.length, 1);
   });
 
   it("is told at once to those who hold the entry, and once more with every heartbeat", () => {
-    const solo = new Solo();
-    solo.settle();
-    solo.propose();
-    solo.sync();
-    const { sent } = solo.ack(2n, 3);
-    const told = ofType(sent, "heartbeat");
+    const harness = new RaftHarness();
+    harness.settle();
+    harness.propose();
+    harness.sync();
+    const { sent } = harness.ack(2n, 3);
+    const heartbeats = ofType(sent, "heartbeat");
     assert.deepEqual(
-      told.map(({ to, message }) => [to, message.commitIndex, message.answer]),
+      heartbeats.map(({ to, message }) => [to, message.commitIndex, message.wantsResponse]),
       [
         [2n, 3, false],
         [3n, 3, false],
       ],
     );
-    assert.equal(ofType(solo.tick(100).sent, "heartbeat")[0]?.message.commitIndex, 3);
+    assert.equal(ofType(harness.tick(100).sent, "heartbeat")[0]?.message.commitIndex, 3);
   });
 
   it("by heartbeat only where the log holds the leader's entry", () => {
-    const solo = new Solo({ epochs: [2, 2] });
+    const harness = new RaftHarness({ epochs: [2, 2] });
     const heartbeat = {
       type: "heartbeat" as const,
       session: 1,
       toIncarnation: 0,
       round: 1,
       sentAt: 0,
-      answer: true,
+      wantsResponse: true,
       trusted: false,
     };
-    solo.receive(2n, { ...heartbeat, commitIndex: 3, commitEpoch: 3 }, { epoch: 4 });
-    assert.equal(solo.engine.status.commit, 1);
-    solo.receive(2n, { ...heartbeat, commitIndex: 9, commitEpoch: 3 }, { epoch: 4 });
-    assert.equal(solo.engine.status.commit, 1);
-    const { committed } = solo.receive(2n, { ...heartbeat, commitIndex: 3, commitEpoch: 2 }, { epoch: 4 });
+    harness.receive(2n, { ...heartbeat, commitIndex: 3, commitEpoch: 3 }, { epoch: 4 });
+    assert.equal(harness.engine.status.commit, 1);
+    harness.receive(2n, { ...heartbeat, commitIndex: 9, commitEpoch: 3 }, { epoch: 4 });
+    assert.equal(harness.engine.status.commit, 1);
+    const { committed } = harness.receive(2n, { ...heartbeat, commitIndex: 3, commitEpoch: 2 }, { epoch: 4 });
     assert.equal(committed.length, 2);
   });
 
   it("by append only as far as the message proves the log, not to what was there before", () => {
-    const solo = new Solo({ epochs: [2, 2, 2] });
-    solo.append(2n, 3, first, [command(2, 2)], 4);
-    assert.equal(solo.engine.status.commit, 2);
+    const harness = new RaftHarness({ epochs: [2, 2, 2] });
+    harness.append(2n, 3, first, [command(2, 2)], 4);
+    assert.equal(harness.engine.status.commit, 2);
   });
 });
 
 describe("a follower's log", () => {
   it("gives way to a newer leader's from the first difference on", () => {
-    const solo = new Solo({ epochs: [2, 2, 2] });
-    const { write } = solo.append(2n, 4, { index: 2, epoch: 2 }, [command(3, 3), command(4, 4)]);
+    const harness = new RaftHarness({ epochs: [2, 2, 2] });
+    const { write } = harness.append(2n, 4, { index: 2, epoch: 2 }, [command(3, 3), command(4, 4)]);
     assert.deepEqual([write?.truncateFrom, write?.entries.map((entry) => entry.epoch)], [3, [3, 4]]);
   });
 
   it("refuses what does not join its own: another epoch at the place before", () => {
-    const solo = new Solo({ epochs: [2, 2, 3, 3] });
-    const { sent, write } = solo.append(2n, 5, { index: 4, epoch: 4 }, [command(5, 5)]);
-    const [answer] = ofType(sent, "appendResponse");
-    assert.deepEqual([answer?.message.ok, answer?.message.index], [false, 4]);
-    assert.deepEqual([answer?.message.hintIndex, answer?.message.hintEpoch], [4, 3]);
-    assert.deepEqual([write?.entries, write?.truncateFrom, solo.engine.status.lastIndex], [[], null, 5]);
+    const harness = new RaftHarness({ epochs: [2, 2, 3, 3] });
+    const { sent, write } = harness.append(2n, 5, { index: 4, epoch: 4 }, [command(5, 5)]);
+    const [response] = ofType(sent, "appendResponse");
+    assert.deepEqual([response?.message.ok, response?.message.index], [false, 4]);
+    assert.deepEqual([response?.message.hintIndex, response?.message.hintEpoch], [4, 3]);
+    assert.deepEqual([write?.entries, write?.truncateFrom, harness.engine.status.lastIndex], [[], null, 5]);
   });
 
   it("from a leader of the past is answered with the epoch that ended its time", () => {
-    const solo = new Solo({ state: { epoch: 6 } });
-    const { sent } = solo.append(2n, 4, first, [command(4, 2)]);
+    const harness = new RaftHarness({ state: { epoch: 6 } });
+    const { sent } = harness.append(2n, 4, first, [command(4, 2)]);
     assert.deepEqual([sent[0]?.envelope.epoch, ofType(sent, "appendResponse")[0]?.message.ok], [6, false]);
-    assert.equal(solo.engine.status.leader, 0n);
+    assert.equal(harness.engine.status.leader, 0n);
   });
 
   it("two leaders of one epoch: the second is not believed", () => {
-    const solo = new Solo();
-    solo.append(2n, 4, first, [command(4, 2)]);
-    const { notices } = solo.append(3n, 4, first, [command(4, 2, "other")]);
+    const harness = new RaftHarness();
+    harness.append(2n, 4, first, [command(4, 2)]);
+    const { notices } = harness.append(3n, 4, first, [command(4, 2, "other")]);
     assert.ok(notices.some(({ message }) => message.includes("claims to lead epoch 4")));
-    assert.deepEqual([solo.engine.status.leader, solo.engine.entryAt(2)?.data], [2n, command(4, 2).data]);
+    assert.deepEqual([harness.engine.status.leader, harness.engine.entryAt(2)?.data], [2n, command(4, 2).data]);
   });
 });
 
 describe("flow", () => {
   it("probes with one message, then sends a pipeline bounded in messages and in bytes", () => {
-    const solo = new Solo({ options: { maxInflightMessages: 3, maxMessageBytes: 50, maxInflightBytes: 100_000 } });
-    const won = solo.lead([2n, 3n]);
+    const harness = new RaftHarness({
+      options: { maxInflightMessages: 3, maxMessageBytes: 50, maxInflightBytes: 100_000 },
+    });
+    const won = harness.lead([2n, 3n]);
     assert.equal(ofType(won.sent, "append").filter(({ to }) => to === 2n).length, 1);
-    solo.propose("a".repeat(40));
-    assert.equal(ofType(solo.propose("b".repeat(40)).sent, "append").length, 0, "the probe is out");
-    const opened = ofType(solo.ack(2n, 2).sent, "append");
+    harness.propose("a".repeat(40));
+    assert.equal(ofType(harness.propose("b".repeat(40)).sent, "append").length, 0, "the probe is out");
+    const opened = ofType(harness.ack(2n, 2).sent, "append");
     assert.deepEqual(
       opened.map(({ message }) => message.entries.length),
       [1, 1],
     );
-    for (let i = 0; i < 5; i++) solo.propose("c".repeat(40));
-    const peer = solo.engine.status.peers.get(2n);
+    for (let i = 0; i < 5; i++) harness.propose("c".repeat(40));
+    const peer = harness.engine.status.peers.get(2n);
     assert.deepEqual([peer?.state, peer?.inflightMessages, peer?.next], ["replicate", 3, 6]);
-    assert.equal(ofType(solo.ack(2n, 3).sent, "append").length, 1, "one freed, one sent");
+    assert.equal(ofType(harness.ack(2n, 3).sent, "append").length, 1, "one freed, one sent");
 
-    const narrow = new Solo({ options: { maxInflightBytes: 100, maxMessageBytes: 60 } });
+    const narrow = new RaftHarness({ options: { maxInflightBytes: 100, maxMessageBytes: 60 } });
     narrow.settle();
     for (let i = 0; i < 5; i++) narrow.propose("d".repeat(40));
     assert.deepEqual(
@@ -123,12 +125,12 @@ describe("flow", () => {
   });
 
   it("what arrives in one turn travels in one message, marked as bulk", () => {
-    const solo = new Solo();
-    solo.settle();
-    const { epoch } = solo.engine.status;
+    const harness = new RaftHarness();
+    harness.settle();
+    const { epoch } = harness.engine.status;
     for (let i = 0; i < 3; i++)
-      solo.engine.step({ type: "propose", id: i, epoch, data: new Uint8Array([i]) }, solo.now);
-    const { sent, messages, write, accepted } = solo.take();
+      harness.engine.step({ type: "propose", id: i, epoch, data: new Uint8Array([i]) }, harness.now);
+    const { sent, messages, write, accepted } = harness.take();
     assert.deepEqual(
       ofType(sent, "append").map(({ message }) => message.entries.length),
       [3, 3],
@@ -142,18 +144,18 @@ describe("flow", () => {
   });
 
   it("an acknowledgement of more than there is, or of a round that never was, is dropped", () => {
-    const solo = new Solo();
-    solo.settle();
-    solo.ack(2n, 99);
-    solo.receive(2n, { type: "heartbeatResponse", session: 1, round: 99, sentAt: 0, promiseMs: 0 });
-    assert.deepEqual([solo.engine.status.peers.get(2n)?.match, solo.engine.status.droppedMessages], [2, 2]);
+    const harness = new RaftHarness();
+    harness.settle();
+    harness.ack(2n, 99);
+    harness.receive(2n, { type: "heartbeatResponse", session: 1, round: 99, sentAt: 0, promiseMs: 0 });
+    assert.deepEqual([harness.engine.status.peers.get(2n)?.match, harness.engine.status.droppedMessages], [2, 2]);
   });
 
   it("refuses proposals with the reason", () => {
-    const solo = new Solo();
-    assert.equal(solo.propose().refused[0]?.reason, "not leader");
-    solo.settle();
-    const stale = solo.step({ type: "propose", id: 4, epoch: 1, data: new Uint8Array(1) });
+    const harness = new RaftHarness();
+    assert.equal(harness.propose().refused[0]?.reason, "not leader");
+    harness.settle();
+    const stale = harness.step({ type: "propose", id: 4, epoch: 1, data: new Uint8Array(1) });
     assert.deepEqual(
       stale.refused.map(({ id, reason }) => [id, reason]),
       [[4, "stale epoch"]],
@@ -211,11 +213,15 @@ describe("a member that cannot prove what it acknowledged", () => {
 
   // Simulator, seed 200596 (with Paxos): a damaged log ended before a write that had replaced entries.
   it("does not believe that a log which lost its last writes holds what was committed", () => {
-    const solo = new Solo({ epochs: [1, 1, 1], state: { epoch: 2, commit: 4 }, start: { untrusted: true } });
-    assert.deepEqual([solo.engine.status.commit, solo.take().committed], [0, []]);
+    const harness = new RaftHarness({ epochs: [1, 1, 1], state: { epoch: 2, commit: 4 }, start: { untrusted: true } });
+    assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
     const prev = { prevIndex: 1, prevEpoch: 1 };
     const entries = [command(1, 2), command(2, 3), command(2, 4)];
-    const { committed } = solo.receive(2n, { type: "append", session: 1, ...prev, commit: 4, entries }, { epoch: 2 });
+    const { committed } = harness.receive(
+      2n,
+      { type: "append", session: 1, ...prev, commit: 4, entries },
+      { epoch: 2 },
+    );
     assert.deepEqual(
       committed.map(({ epoch, index }) => [epoch, index]),
       [
@@ -228,28 +234,28 @@ describe("a member that cannot prove what it acknowledged", () => {
   });
 
   it("remembers it over a further restart, whatever the storage says then", () => {
-    const solo = new Solo({ start: { untrusted: true } });
-    const { write } = solo.take();
-    const again = new Solo({ start: { state: write?.state ?? null } });
-    assert.equal(again.engine.status.untrusted, true);
-    for (let i = 0; i < 200; i++) again.tick(25);
-    assert.equal(again.engine.status.role, "follower");
-    const vote = again.receive(2n, { type: "vote", lastIndex: 9, lastEpoch: 9, transfer: true }, { epoch: 9 });
+    const harness = new RaftHarness({ start: { untrusted: true } });
+    const { write } = harness.take();
+    const restarted = new RaftHarness({ start: { state: write?.state ?? null } });
+    assert.equal(restarted.engine.status.untrusted, true);
+    for (let i = 0; i < 200; i++) restarted.tick(25);
+    assert.equal(restarted.engine.status.role, "follower");
+    const vote = restarted.receive(2n, { type: "vote", lastIndex: 9, lastEpoch: 9, transfer: true }, { epoch: 9 });
     assert.deepEqual(vote.sent[0]?.message, { type: "voteResponse", granted: false });
   });
 
   it("is not vouched for by a message meant for its former life", () => {
-    const solo = new Solo({ start: { untrusted: true } });
+    const harness = new RaftHarness({ start: { untrusted: true } });
     const heartbeat = {
       type: "heartbeat" as const,
       session: 1,
       round: 1,
       sentAt: 0,
-      answer: true,
+      wantsResponse: true,
       commitIndex: 1,
       commitEpoch: 1,
     };
-    solo.receive(2n, { ...heartbeat, toIncarnation: 12345, trusted: true }, { epoch: 2 });
-    assert.equal(solo.engine.status.untrusted, true);
+    harness.receive(2n, { ...heartbeat, toIncarnation: 12345, trusted: true }, { epoch: 2 });
+    assert.equal(harness.engine.status.untrusted, true);
   });
 });

@@ -7,14 +7,14 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { advanceCommit } from "../common/log-updates.ts";
-import { admitResponse } from "../common/peer-health.ts";
+import { acceptResponse } from "../common/peer-health.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry, quorumReached } from "../membership.ts";
 import type { AppendMessage, AppendResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
-import { hearLeader } from "./role.ts";
+import { onLeaderMessage } from "./role.ts";
 import type { Leadership, RaftState } from "./state.ts";
 
 // The leader's side.
@@ -29,53 +29,57 @@ export function onAppendResponse(
   const { lead } = s;
   const p = lead?.progress.get(from);
   if (lead === null || p === undefined) return false;
-  if (!admitResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
+  if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
   if (m.ok) {
     // Nobody can hold more of this leader's log than there is.
     if (m.index > s.log.lastIndex) return false;
     onAcknowledged(s, lead, p, m.index);
   } else if (m.session === p.session) {
-    onRefused(s, p, m);
+    onRejected(s, p, m);
   }
   return true;
 }
 
 function onAcknowledged(s: RaftState, lead: Leadership, p: Progress, index: number): void {
-  const news = p.acknowledged(index);
+  const advanced = p.acknowledged(index);
   if (p.lostData && p.match >= p.matchBefore) {
     p.lostData = false;
-    s.notice("info", `${name(p.id)} has recovered all entries it had acknowledged`, {
-      peer: name(p.id),
+    s.notice("info", `${formatId(p.id)} has recovered all entries it had acknowledged`, {
+      peer: formatId(p.id),
       match: p.match,
     });
   }
   if (p.state === "probe" || (p.state === "snapshot" && s.log.epochAt(p.match) !== null)) p.becomeReplicate();
-  if (news) countCommit(s, lead);
+  if (advanced) maybeCommit(s, lead);
 }
 
-function onRefused(s: RaftState, p: Progress, m: AppendResponse): void {
+function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
   if (p.state === "snapshot") return;
   // Late answers: in a pipeline everything up to `match` is settled, and a probe asks one question at a time.
   if (p.state === "replicate" && (m.index <= p.match || m.index >= p.next)) return;
   if (p.state === "probe" && m.index !== p.next - 1) return;
   if (p.state === "probe" && p.match === 0 && p.matchBefore > 0 && m.index <= p.matchBefore && !p.lostData) {
     p.lostData = true;
-    s.notice("warn", `${name(p.id)} came back without entries it had acknowledged: its disk was wiped or rolled back`, {
-      peer: name(p.id),
-      acknowledged: p.matchBefore,
-      lastIndex: m.lastIndex,
-    });
+    s.notice(
+      "warn",
+      `${formatId(p.id)} came back without entries it had acknowledged: its disk was wiped or rolled back`,
+      {
+        peer: formatId(p.id),
+        acknowledged: p.matchBefore,
+        lastIndex: m.lastIndex,
+      },
+    );
   }
   // The peer's entry at the hint has the hint's epoch; ours agrees with it at best where our epochs are not above it.
-  const agree = s.log.lastAtMostEpoch(Math.min(m.hintIndex, m.index - 1), m.hintEpoch);
+  const possibleMatch = s.log.findConflictByEpoch(Math.min(m.hintIndex, m.index - 1), m.hintEpoch);
   // Before the first entry all logs agree; what is behind our base takes a snapshot, which sending finds out.
-  p.becomeProbe(m.hintIndex < s.log.base.index ? m.hintIndex + 1 : Math.max(agree, 0) + 1);
+  p.becomeProbe(m.hintIndex < s.log.base.index ? m.hintIndex + 1 : Math.max(possibleMatch, 0) + 1);
   // Each refusal must lead further back; if one does not, the next heartbeat's answer is soon enough.
   if (p.next > m.index) p.paused = true;
 }
 
 /** Commits what a quorum holds durably, if it ends in an entry of this epoch (paper §5.4.2, figure 8). */
-export function countCommit(s: RaftState, lead: Leadership): void {
+export function maybeCommit(s: RaftState, lead: Leadership): void {
   const index = quorumReached(s.memberships.active, (id) => {
     if (id === s.id) return s.writes.durableIndex;
     const p = lead.progress.get(id);
@@ -88,16 +92,16 @@ export function countCommit(s: RaftState, lead: Leadership): void {
 
 export function onAppend(s: RaftState, from: MemberId, epoch: number, m: AppendMessage): boolean {
   if (epoch < s.epoch) {
-    refuse(s, from, m);
+    rejectAppend(s, from, m);
     return true;
   }
-  if (!hearLeader(s, from, epoch)) return false;
+  if (!onLeaderMessage(s, from, epoch)) return false;
   if (m.prevIndex < s.commit) return onOverlap(s, from, m);
   if (s.log.epochAt(m.prevIndex) !== m.prevEpoch) {
-    refuse(s, from, m);
+    rejectAppend(s, from, m);
     return true;
   }
-  takeEntries(s, from, m, m.entries);
+  appendEntries(s, from, m, m.entries);
   return true;
 }
 
@@ -113,21 +117,21 @@ function onOverlap(s: RaftState, from: MemberId, m: AppendMessage): boolean {
   }
   const entry = m.entries[covered - 1] as Entry;
   if (s.log.epochAt(s.commit) !== entry.epoch) {
-    s.notice("warn", `refused entries from ${name(from)} that contradict what is committed at ${s.commit}`, {
-      from: name(from),
+    s.notice("warn", `refused entries from ${formatId(from)} that contradict what is committed at ${s.commit}`, {
+      from: formatId(from),
       committed: s.log.epochAt(s.commit),
       theirs: entry.epoch,
     });
     return false;
   }
-  takeEntries(s, from, m, m.entries.slice(covered));
+  appendEntries(s, from, m, m.entries.slice(covered));
   return true;
 }
 
-function takeEntries(s: RaftState, from: MemberId, m: AppendMessage, entries: readonly Entry[]): void {
+function appendEntries(s: RaftState, from: MemberId, m: AppendMessage, entries: readonly Entry[]): void {
   for (const entry of entries) {
     if (s.log.epochAt(entry.index) === entry.epoch) continue;
-    if (entry.index <= s.log.lastIndex) dropFrom(s, entry.index);
+    if (entry.index <= s.log.lastIndex) truncateConflict(s, entry.index);
     s.log.append(entry);
     if (entry.kind === EntryKind.membership) {
       s.memberships.append(entry.index, decodeMembershipEntry(entry.data).membership);
@@ -140,7 +144,7 @@ function takeEntries(s: RaftState, from: MemberId, m: AppendMessage, entries: re
 }
 
 /** A newer leader's log differs from here on: the only reason ever to drop entries (CCF#5674). */
-function dropFrom(s: RaftState, index: number): void {
+function truncateConflict(s: RaftState, index: number): void {
   if (index <= s.commit)
     throw new InvariantViolation(`entry ${index} is committed (up to ${s.commit}) and cannot be replaced`);
   s.notice("info", `drops ${s.log.lastIndex - index + 1} uncommitted entries from ${index} on`, { index });
@@ -171,9 +175,9 @@ export function sendAcknowledgement(s: RaftState): void {
   s.send(ack.to, { ...response, hintIndex: 0, hintEpoch: 0, lastIndex: s.log.lastIndex }, s.barrier);
 }
 
-function refuse(s: RaftState, to: MemberId, m: AppendMessage): void {
+function rejectAppend(s: RaftState, to: MemberId, m: AppendMessage): void {
   const { log } = s;
-  const hintIndex = log.lastAtMostEpoch(Math.min(m.prevIndex, log.lastIndex), m.prevEpoch);
+  const hintIndex = log.findConflictByEpoch(Math.min(m.prevIndex, log.lastIndex), m.prevEpoch);
   const hintEpoch = log.epochAt(hintIndex) ?? 0;
   const response = { type: "appendResponse", ok: false, session: m.session, index: m.prevIndex } as const;
   s.send(to, { ...response, hintIndex, hintEpoch, lastIndex: log.lastIndex });

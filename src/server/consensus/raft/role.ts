@@ -4,7 +4,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { refuseForwardedReads, refuseLeaderReads } from "../common/reads.ts";
 import type { RaftState } from "./state.ts";
 
@@ -20,20 +20,22 @@ export function enterEpoch(s: RaftState, epoch: number, vote: MemberId): void {
 }
 
 /** Follows `leader` (0n: whoever will be found) in this or a later epoch. */
-export function becomeFollower(s: RaftState, epoch: number, leader: MemberId, why: string): void {
+export function becomeFollower(s: RaftState, epoch: number, leader: MemberId, reason: string): void {
   if (epoch > s.epoch) enterEpoch(s, epoch, 0n);
   if (s.role !== "follower") {
-    s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} becomes a follower: ${why}`, { leader: name(leader) });
+    s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} becomes a follower: ${reason}`, {
+      leader: formatId(leader),
+    });
   }
   if (s.lead !== null) {
-    refuseLeaderReads(s, s.lead, why);
+    refuseLeaderReads(s, s.lead, reason);
     s.lead = null;
   }
   s.role = "follower";
   s.votes.clear();
   s.ack = null;
   setLeader(s, leader);
-  drawElectionTimeout(s);
+  resetElectionTimeout(s);
 }
 
 export function setLeader(s: RaftState, leader: MemberId): void {
@@ -42,9 +44,10 @@ export function setLeader(s: RaftState, leader: MemberId): void {
   s.leader = leader;
   if (leader !== 0n) {
     s.leaderLinkLost = false;
-    s.earlyAt = null;
-    s.earlyTries = 0;
-    if (leader !== s.id) s.notice("info", `follows ${name(leader)} in epoch ${s.epoch}`, { leader: name(leader) });
+    s.earlyElectionAt = null;
+    s.earlyAttempts = 0;
+    if (leader !== s.id)
+      s.notice("info", `follows ${formatId(leader)} in epoch ${s.epoch}`, { leader: formatId(leader) });
   }
 }
 
@@ -52,13 +55,13 @@ export function setLeader(s: RaftState, leader: MemberId): void {
  * Draws the time after which a silent leader is given up. Among members of different priority the most preferred ones
  * draw from the first half of the span and the others from the second.
  */
-export function drawElectionTimeout(s: RaftState): void {
-  const shortest = s.options.electionTimeoutMs;
-  let low = shortest;
-  let high = 2 * shortest;
+export function resetElectionTimeout(s: RaftState): void {
+  const minTimeoutMs = s.options.electionTimeoutMs;
+  let low = minTimeoutMs;
+  let high = 2 * minTimeoutMs;
   const { above, below } = rankByPriority(s);
-  if (above > 0) low = 1.5 * shortest;
-  else if (below > 0) high = 1.5 * shortest;
+  if (above > 0) low = 1.5 * minTimeoutMs;
+  else if (below > 0) high = 1.5 * minTimeoutMs;
   s.electionTimeoutMs = s.random.between(low, high);
   s.electionDeadline = s.now + s.electionTimeoutMs;
 }
@@ -79,25 +82,25 @@ export function rankByPriority(s: RaftState): { readonly above: number; readonly
 /**
  * A message that only the leader of `epoch` sends: follow it. False: it cannot be, this epoch has another leader.
  */
-export function hearLeader(s: RaftState, from: MemberId, epoch: number): boolean {
+export function onLeaderMessage(s: RaftState, from: MemberId, epoch: number): boolean {
   const wasLost = s.leaderLinkLost && epoch === s.epoch;
   if (epoch > s.epoch) {
-    becomeFollower(s, epoch, from, `${name(from)} leads epoch ${epoch}`);
+    becomeFollower(s, epoch, from, `${formatId(from)} leads epoch ${epoch}`);
   } else if (s.role === "leader" || (s.leader !== 0n && s.leader !== from)) {
-    s.notice("warn", `${name(from)} claims to lead epoch ${epoch}, which ${name(s.leader)} leads`, {
-      from: name(from),
+    s.notice("warn", `${formatId(from)} claims to lead epoch ${epoch}, which ${formatId(s.leader)} leads`, {
+      from: formatId(from),
     });
     return false;
   } else if (s.role !== "follower") {
-    becomeFollower(s, epoch, from, `${name(from)} leads this epoch`);
+    becomeFollower(s, epoch, from, `${formatId(from)} leads this epoch`);
   } else {
     setLeader(s, from);
   }
   s.leaderContact = s.now;
   s.leaderLinkLost = false;
   // A dead leader's last words may come behind the news of its end: it must be heard once more.
-  s.earlyAt = wasLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
-  s.earlyTries = 0;
+  s.earlyElectionAt = wasLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
+  s.earlyAttempts = 0;
   s.electionDeadline = s.now + s.electionTimeoutMs;
   return true;
 }

@@ -1,7 +1,7 @@
 /** What a leader sends its followers: entries, heartbeats, and the wish for a snapshot where entries are forgotten. */
 
 import { entryOverheadBytes } from "../common/entry-log.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { confirmedRound } from "../common/reads.ts";
 import type { Progress } from "./progress.ts";
 import type { Leadership, RaftState } from "./state.ts";
@@ -9,7 +9,7 @@ import type { Leadership, RaftState } from "./state.ts";
 /** Sends a peer what its window has room for. */
 export function sendAppends(s: RaftState, p: Progress): void {
   const burstEnd = p.burstEnd(s.options.maxMessageBytes);
-  while (p.maySend && p.inflightBytes < burstEnd && p.next <= s.log.lastIndex) {
+  while (p.canSend && p.inflightBytes < burstEnd && p.next <= s.log.lastIndex) {
     if (!sendAppend(s, p)) return;
   }
 }
@@ -19,11 +19,11 @@ export function sendAppend(s: RaftState, p: Progress): boolean {
   const prevIndex = p.next - 1;
   const prevEpoch = s.log.epochAt(prevIndex);
   if (prevEpoch === null) {
-    wantSnapshot(s, p);
+    requestSnapshot(s, p);
     return false;
   }
-  const room = p.state === "replicate" && p.windowFull ? 0 : s.options.maxMessageBytes;
-  const entries = room === 0 ? [] : s.log.sliceBytes(p.next, room);
+  const maxBytes = p.state === "replicate" && p.windowFull ? 0 : s.options.maxMessageBytes;
+  const entries = maxBytes === 0 ? [] : s.log.sliceBytes(p.next, maxBytes);
   s.send(p.id, { type: "append", session: p.session, prevIndex, prevEpoch, commit: s.commit, entries });
   p.sentCommit = s.commit;
   const last = entries.at(-1);
@@ -38,8 +38,8 @@ export function sendAppend(s: RaftState, p: Progress): boolean {
 }
 
 /** The entries a peer needs are forgotten: asks for a snapshot to be sent, if the peer is there to take it. */
-export function wantSnapshot(s: RaftState, p: Progress): void {
-  if (p.incarnation === 0 || p.lastHeard < s.now - s.options.electionTimeoutMs) {
+export function requestSnapshot(s: RaftState, p: Progress): void {
+  if (p.incarnation === 0 || p.lastResponseAt < s.now - s.options.electionTimeoutMs) {
     // Nobody listens: the next heartbeat that is answered comes back here.
     p.paused = true;
     if (p.state === "replicate") {
@@ -51,22 +51,22 @@ export function wantSnapshot(s: RaftState, p: Progress): void {
   const { index } = s.log.base;
   p.becomeSnapshot(index);
   s.out.sendSnapshot.push({ to: p.id, index });
-  s.notice("info", `${name(p.id)} is behind entry ${s.log.firstIndex} and gets a snapshot`, {
-    peer: name(p.id),
+  s.notice("info", `${formatId(p.id)} is behind entry ${s.log.firstIndex} and gets a snapshot`, {
+    peer: formatId(p.id),
     match: p.match,
     index,
   });
 }
 
 /** Starts a round. All reads that arrived before it are confirmed by it. */
-export function startRound(s: RaftState, lead: Leadership): void {
+export function startHeartbeatRound(s: RaftState, lead: Leadership): void {
   lead.heartbeatRound++;
   lead.reads.batch(lead.heartbeatRound, s.commit);
   for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, true);
 }
 
 /** Tells the commit index; asks for an answer if `answer`. */
-export function sendHeartbeat(s: RaftState, lead: Leadership, p: Progress, answer: boolean): void {
+export function sendHeartbeat(s: RaftState, lead: Leadership, p: Progress, wantsResponse: boolean): void {
   const commitEpoch = s.log.epochAt(s.commit) ?? 0;
   s.send(p.id, {
     type: "heartbeat",
@@ -76,7 +76,7 @@ export function sendHeartbeat(s: RaftState, lead: Leadership, p: Progress, answe
     sentAt: s.now,
     commitIndex: s.commit,
     commitEpoch,
-    answer,
+    wantsResponse,
     trusted: p.untrusted && isRecovered(s, lead, p),
   });
   p.sentCommit = s.commit;

@@ -3,28 +3,28 @@ import { describe, it } from "node:test";
 import type { SnapshotMeta } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
-import { command, ofType, Solo, type SoloEffects } from "../testing/raft-harness.ts";
+import { command, type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
 
 const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(raftProtocol, { seed: 5, voters: [1n, 2n, 3n], snapshotEvery: 10, keepEntries: 3, ...options });
 const three = createMembership([1n, 2n, 3n]);
 const meta = (epoch: number, index: number, membership = three): SnapshotMeta => ({ epoch, index, membership });
-const received = (solo: Solo, snapshot: SnapshotMeta): SoloEffects =>
-  solo.step({ type: "snapshotReceived", from: 2n, snapshot });
+const received = (harness: RaftHarness, snapshot: SnapshotMeta): HarnessEffects =>
+  harness.step({ type: "snapshotReceived", from: 2n, snapshot });
 
 /** Leads, has committed up to 10 and forgotten up to 8; 2 has everything, 3 was never heard. */
-function compacted(): Solo {
-  const solo = new Solo({ epochs: [1, 1, 1, 1, 1, 1, 1, 1] });
-  solo.settle([2n]);
-  solo.step({ type: "applied", index: 10 });
-  solo.step({ type: "compact", snapshot: meta(1, 9), upTo: 8 });
-  return solo;
+function compacted(): RaftHarness {
+  const harness = new RaftHarness({ epochs: [1, 1, 1, 1, 1, 1, 1, 1] });
+  harness.settle([2n]);
+  harness.step({ type: "applied", index: 10 });
+  harness.step({ type: "compact", snapshot: meta(1, 9), upTo: 8 });
+  return harness;
 }
 
 describe("sending a snapshot", () => {
   it("a peer that needs forgotten entries gets one, once, and goes on behind it", () => {
-    const solo = compacted();
+    const harness = compacted();
     const refusal = {
       type: "appendResponse" as const,
       ok: false,
@@ -34,20 +34,23 @@ describe("sending a snapshot", () => {
       hintEpoch: 1,
       lastIndex: 3,
     };
-    const { sendSnapshot } = solo.receive(3n, refusal);
+    const { sendSnapshot } = harness.receive(3n, refusal);
     assert.deepEqual(sendSnapshot, [{ to: 3n, index: 8 }]);
-    assert.equal(solo.engine.status.peers.get(3n)?.state, "snapshot");
-    assert.deepEqual(solo.tick(100).sendSnapshot, []);
-    assert.equal(ofType(solo.propose().sent, "append").filter(({ to }) => to === 3n).length, 0);
-    solo.step({ type: "snapshotSent", to: 3n, index: 9, ok: true });
-    assert.deepEqual([solo.engine.status.peers.get(3n)?.state, solo.engine.status.peers.get(3n)?.next], ["probe", 10]);
-    solo.ack(3n, 9);
-    const peer = solo.engine.status.peers.get(3n);
+    assert.equal(harness.engine.status.peers.get(3n)?.state, "snapshot");
+    assert.deepEqual(harness.tick(100).sendSnapshot, []);
+    assert.equal(ofType(harness.propose().sent, "append").filter(({ to }) => to === 3n).length, 0);
+    harness.step({ type: "snapshotSent", to: 3n, index: 9, ok: true });
+    assert.deepEqual(
+      [harness.engine.status.peers.get(3n)?.state, harness.engine.status.peers.get(3n)?.next],
+      ["probe", 10],
+    );
+    harness.ack(3n, 9);
+    const peer = harness.engine.status.peers.get(3n);
     assert.deepEqual([peer?.state, peer?.match, peer?.next], ["replicate", 9, 12]);
   });
 
   it("one that failed is asked for again, at the pace of heartbeats", () => {
-    const solo = compacted();
+    const harness = compacted();
     const refusal = {
       type: "appendResponse" as const,
       ok: false,
@@ -57,15 +60,15 @@ describe("sending a snapshot", () => {
       hintEpoch: 1,
       lastIndex: 3,
     };
-    solo.receive(3n, refusal);
-    const failed = solo.step({ type: "snapshotSent", to: 3n, index: 8, ok: false });
+    harness.receive(3n, refusal);
+    const failed = harness.step({ type: "snapshotSent", to: 3n, index: 8, ok: false });
     assert.deepEqual(failed.sendSnapshot, []);
-    const answer = { type: "heartbeatResponse" as const, session: 1, round: 0, sentAt: 0, promiseMs: 0 };
-    assert.deepEqual(solo.receive(3n, answer).sendSnapshot, [{ to: 3n, index: 8 }]);
+    const response = { type: "heartbeatResponse" as const, session: 1, round: 0, sentAt: 0, promiseMs: 0 };
+    assert.deepEqual(harness.receive(3n, response).sendSnapshot, [{ to: 3n, index: 8 }]);
   });
 
   it("one that is not needed any more, because the peer caught up otherwise, does not hold it up", () => {
-    const solo = compacted();
+    const harness = compacted();
     const refusal = {
       type: "appendResponse" as const,
       ok: false,
@@ -75,11 +78,11 @@ describe("sending a snapshot", () => {
       hintEpoch: 1,
       lastIndex: 3,
     };
-    solo.receive(3n, refusal);
-    solo.ack(3n, 9);
-    assert.equal(solo.engine.status.peers.get(3n)?.state, "replicate");
-    solo.step({ type: "snapshotSent", to: 3n, index: 8, ok: false });
-    assert.equal(solo.engine.status.peers.get(3n)?.state, "replicate");
+    harness.receive(3n, refusal);
+    harness.ack(3n, 9);
+    assert.equal(harness.engine.status.peers.get(3n)?.state, "replicate");
+    harness.step({ type: "snapshotSent", to: 3n, index: 8, ok: false });
+    assert.equal(harness.engine.status.peers.get(3n)?.state, "replicate");
   });
 
   it("a wiped member is brought up by one while writes go on", () => {
@@ -104,18 +107,18 @@ describe("sending a snapshot", () => {
 
 describe("receiving a snapshot", () => {
   it("starts the log anew behind it, before anything else that is committed; the answer waits for the disk", () => {
-    const solo = new Solo({ epochs: [1, 1], state: { epoch: 3 } });
-    solo.append(2n, 3, { index: 3, epoch: 1 }, []);
-    const effects = received(solo, meta(3, 20));
+    const harness = new RaftHarness({ epochs: [1, 1], state: { epoch: 3 } });
+    harness.append(2n, 3, { index: 3, epoch: 1 }, []);
+    const effects = received(harness, meta(3, 20));
     assert.deepEqual(
       [effects.installSnapshot, effects.write?.snapshot, effects.committed],
       [meta(3, 20), meta(3, 20), []],
     );
-    const [answer] = ofType(effects.sent, "appendResponse");
-    assert.deepEqual([answer?.to, answer?.message.index, answer?.after], [2n, 20, effects.write?.number]);
-    const { commit, applied, firstIndex, lastIndex } = solo.engine.status;
+    const [response] = ofType(effects.sent, "appendResponse");
+    assert.deepEqual([response?.to, response?.message.index, response?.after], [2n, 20, effects.write?.number]);
+    const { commit, applied, firstIndex, lastIndex } = harness.engine.status;
     assert.deepEqual([commit, applied, firstIndex, lastIndex], [20, 20, 21, 20]);
-    const next = solo.append(2n, 3, { index: 20, epoch: 3 }, [command(3, 21)], 21);
+    const next = harness.append(2n, 3, { index: 20, epoch: 3 }, [command(3, 21)], 21);
     assert.deepEqual(
       next.committed.map(({ index }) => index),
       [21],
@@ -123,19 +126,19 @@ describe("receiving a snapshot", () => {
   });
 
   it("when all its entries are here already, only tells that they are committed", () => {
-    const solo = new Solo({ epochs: [1, 1, 1] });
-    solo.take();
-    const effects = received(solo, meta(1, 3));
+    const harness = new RaftHarness({ epochs: [1, 1, 1] });
+    harness.take();
+    const effects = received(harness, meta(1, 3));
     assert.deepEqual([effects.installSnapshot, effects.write, effects.committed.length], [null, null, 2]);
-    assert.equal(solo.engine.status.lastIndex, 4);
+    assert.equal(harness.engine.status.lastIndex, 4);
   });
 
   // Scenario 39 [etcd#10219].
   it("scenario 39: the log's new beginning and the epoch are one write, so that neither is on disk without the other", () => {
-    const solo = new Solo();
-    const { write } = received(solo, meta(5, 20));
+    const harness = new RaftHarness();
+    const { write } = received(harness, meta(5, 20));
     assert.ok(write !== null && write.snapshot !== null && write.state !== null);
-    assert.equal(solo.engine.status.epoch, 5);
+    assert.equal(harness.engine.status.epoch, 5);
   });
 
   // Scenario 40 [etcd#18055, #20657, #7470].
@@ -144,37 +147,37 @@ describe("receiving a snapshot", () => {
       [20, 30],
       [30, 20],
     ]) {
-      const solo = new Solo();
+      const harness = new RaftHarness();
       for (const index of order) {
-        solo.engine.step({ type: "snapshotReceived", from: 2n, snapshot: meta(3, index) }, solo.now);
+        harness.engine.step({ type: "snapshotReceived", from: 2n, snapshot: meta(3, index) }, harness.now);
       }
-      const { installSnapshot, write } = solo.take();
-      assert.deepEqual([installSnapshot?.index, write?.snapshot?.index, solo.engine.status.commit], [30, 30, 30]);
+      const { installSnapshot, write } = harness.take();
+      assert.deepEqual([installSnapshot?.index, write?.snapshot?.index, harness.engine.status.commit], [30, 30, 30]);
     }
   });
 
   it("an old one is answered with what is committed", () => {
-    const solo = new Solo();
-    solo.append(2n, 3, { index: 1, epoch: 1 }, [command(3, 2), command(3, 3)], 3);
-    const { sent, installSnapshot } = received(solo, meta(3, 2));
+    const harness = new RaftHarness();
+    harness.append(2n, 3, { index: 1, epoch: 1 }, [command(3, 2), command(3, 3)], 3);
+    const { sent, installSnapshot } = received(harness, meta(3, 2));
     assert.deepEqual([ofType(sent, "appendResponse")[0]?.message.index, installSnapshot], [3, null]);
   });
 });
 
 describe("compaction", () => {
   it("forgets entries up to the given index and keeps the rest for peers that lag a little", () => {
-    const solo = compacted();
+    const harness = compacted();
     assert.deepEqual(
-      [solo.engine.status.firstIndex, solo.engine.entryAt(8), solo.engine.entryAt(9)?.index],
+      [harness.engine.status.firstIndex, harness.engine.entryAt(8), harness.engine.entryAt(9)?.index],
       [9, null, 9],
     );
   });
 
   it("wrong use is found: a snapshot of what was never given out, of another epoch or membership", () => {
     const at = (snapshot: SnapshotMeta, upTo = 1): (() => unknown) => {
-      const solo = new Solo({ epochs: [1, 1] });
-      solo.settle();
-      return () => solo.step({ type: "compact", snapshot, upTo });
+      const harness = new RaftHarness({ epochs: [1, 1] });
+      harness.settle();
+      return () => harness.step({ type: "compact", snapshot, upTo });
     };
     assert.throws(at(meta(1, 9)), /covers entries that were never given out/);
     assert.throws(at(meta(7, 2)), /is of epoch 7, the entry of 1/);

@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { advanceCommit, installSnapshot } from "../common/log-updates.ts";
 import type { SnapshotMeta } from "../engine.ts";
 import { becomeFollower } from "./role.ts";
@@ -15,7 +15,7 @@ export function onSnapshotSent(s: RaftState, to: MemberId, index: number, ok: bo
   const reached = Math.min(Math.max(index, p.snapshotIndex), s.log.lastIndex);
   p.becomeProbe(ok ? reached + 1 : p.match + 1);
   p.paused = true;
-  if (!ok) s.notice("warn", `a snapshot did not reach ${name(to)}: retrying`, { peer: name(to), index });
+  if (!ok) s.notice("warn", `a snapshot did not reach ${formatId(to)}: retrying`, { peer: formatId(to), index });
 }
 
 /**
@@ -25,11 +25,11 @@ export function onSnapshotSent(s: RaftState, to: MemberId, index: number, ok: bo
 export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: SnapshotMeta): void {
   assert(s.applied <= s.commit, "applied is beyond commit");
   if (snapshot.index <= s.commit) {
-    const fits = s.log.epochAt(snapshot.index);
-    if (fits !== null && fits !== snapshot.epoch) {
+    const localEpoch = s.log.epochAt(snapshot.index);
+    if (localEpoch !== null && localEpoch !== snapshot.epoch) {
       s.notice(
         "warn",
-        `refused a snapshot of epoch ${snapshot.epoch} at ${snapshot.index}: epoch ${fits} is committed there`,
+        `refused a snapshot of epoch ${snapshot.epoch} at ${snapshot.index}: epoch ${localEpoch} is committed there`,
       );
       return;
     }
@@ -37,7 +37,7 @@ export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: Snaps
     return;
   }
   if (s.lead !== null) return;
-  if (s.log.holds(snapshot)) {
+  if (s.log.contains(snapshot)) {
     // All entries are here; only their commitment was not known.
     advanceCommit(s, snapshot.index);
     acknowledgeSnapshot(s, from);

@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { type BaseLeadership, EngineState } from "../common/state.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
 import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
@@ -22,8 +22,8 @@ export class RaftState extends EngineState<Leadership> {
   electionTimeoutMs = 0;
   electionDeadline = 0;
   /** An election ahead of the timeout, because the link to the leader broke. */
-  earlyAt: number | null = null;
-  earlyTries = 0;
+  earlyElectionAt: number | null = null;
+  earlyAttempts = 0;
   /** When the leader was last heard. */
   leaderContact: number = Number.NEGATIVE_INFINITY;
   leaderLinkLost = false;
@@ -71,6 +71,6 @@ export class RaftState extends EngineState<Leadership> {
   }
 
   describe(): string {
-    return `vote ${name(this.vote)}`;
+    return `vote ${formatId(this.vote)}`;
   }
 }

@@ -2,20 +2,20 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { nominateSuccessor } from "../common/transfer.ts";
-import { mayCampaign, startElection } from "./election.ts";
+import { canCampaign, startElection } from "./election.ts";
 import { becomeFollower } from "./role.ts";
 import { sendHeartbeat } from "./sending.ts";
 import type { Leadership, RaftState } from "./state.ts";
 
 /** Gives leadership up, to the best successor if there is one. Everybody is told what is committed first. */
-export function resign(s: RaftState, lead: Leadership, why: string): void {
+export function resign(s: RaftState, lead: Leadership, reason: string): void {
   for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, false);
-  becomeFollower(s, s.epoch, 0n, nominateSuccessor(s, lead, why));
+  becomeFollower(s, s.epoch, 0n, nominateSuccessor(s, lead, reason));
 }
 
 /** The leader of this epoch asks this member to stand. */
 export function onTimeoutNow(s: RaftState, from: MemberId, epoch: number): boolean {
-  if (epoch !== s.epoch || s.lead !== null || s.role === "candidate" || !mayCampaign(s)) return false;
+  if (epoch !== s.epoch || s.lead !== null || s.role === "candidate" || !canCampaign(s)) return false;
   if (s.leader !== 0n && s.leader !== from) return false;
   startElection(s, true);
   return true;

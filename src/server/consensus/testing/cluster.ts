@@ -10,7 +10,7 @@ import type { EngineKind } from "../engines.ts";
 import { fingerprint } from "../invariant-checks/fingerprint.ts";
 import { Properties } from "../invariant-checks/properties.ts";
 import { createMembership } from "../membership.ts";
-import { watched } from "../observed-engine.ts";
+import { withObserver } from "../observed-engine.ts";
 import { SeededRandom } from "../random.ts";
 import { type ClusterOptions, defaultEngine } from "./cluster-options.ts";
 import { describeCluster } from "./describe-cluster.ts";
@@ -38,12 +38,12 @@ export class Cluster {
 
   constructor(kind: EngineKind, options: ClusterOptions) {
     this.properties = new Properties(kind);
-    this.#kind = watched(kind, this.properties);
+    this.#kind = withObserver(kind, this.properties);
     this.#options = options;
     this.random = new SeededRandom(options.seed);
     this.network = new SimNetwork(this.random, (ms, run) => this.after(ms, run));
     if (options.checkDurable !== false) {
-      this.properties.diskTruth = (id, { index, epoch }) => this.members.get(id)?.disk.holds(index, epoch) === true;
+      this.properties.diskProbe = (id, { index, epoch }) => this.members.get(id)?.disk.holds(index, epoch) === true;
     }
     const membership = createMembership(options.voters, options.learners ?? []);
     const first = kind.genesis(membership, new Uint8Array(0));
@@ -81,10 +81,11 @@ export class Cluster {
   }
 
   /** Runs until `condition` holds; throws with `what` if it does not within `withinMs`. */
-  runUntil(condition: () => boolean, withinMs: number, what: string): void {
+  runUntil(condition: () => boolean, withinMs: number, description: string): void {
     const end = this.time + withinMs;
     while (!condition()) {
-      if (!this.advance(end)) throw new Error(`${what}: not within ${withinMs} ms of virtual time\n${this.describe()}`);
+      if (!this.advance(end))
+        throw new Error(`${description}: not within ${withinMs} ms of virtual time\n${this.describe()}`);
     }
   }
 
@@ -122,9 +123,9 @@ export class Cluster {
       seed: this.random.uint32(),
     };
     member.start(this.#kind.create, options, this.time);
-    const { life } = member;
+    const { incarnation } = member;
     const tick = (): void => {
-      if (member.life !== life || !member.up) return;
+      if (member.incarnation !== incarnation || !member.up) return;
       this.after((this.#options.tickMs ?? 25) * (0.9 + 0.2 * this.random.fraction()), tick);
       this.feed(id, { type: "tick" });
     };
@@ -143,8 +144,8 @@ export class Cluster {
   crash(id: MemberId, survivors: "none" | "some" = "none"): void {
     const member = this.member(id);
     if (!member.up) return;
-    const { underway } = member.disk;
-    member.stop(survivors === "none" ? 0 : this.random.below(underway.length + 1));
+    const { inFlight } = member.disk;
+    member.stop(survivors === "none" ? 0 : this.random.below(inFlight.length + 1));
     if (this.#options.reportLinks !== true) return;
     for (const peer of this.members.values()) {
       if (peer !== member) this.after(0.1 + this.random.fraction(), () => this.#reportLink(peer.id, id));
@@ -284,7 +285,7 @@ export class Cluster {
 
   readonly #events = {
     send: (member: SimMember, message: Outbound): void => this.#send(member, message),
-    effects: (member: SimMember, effects: Effects): void => this.#carryOut(member, effects),
+    effects: (member: SimMember, effects: Effects): void => this.#executeEffects(member, effects),
   };
 
   #send(member: SimMember, message: Outbound): void {
@@ -292,17 +293,17 @@ export class Cluster {
     this.properties.sent(member.id, message);
     if (!this.members.has(to)) return;
     const bytes = joined(message.pieces);
-    this.network.send(member.id, to, this.#kind.peek.message(bytes), bytes, () => {
+    this.network.send(member.id, to, this.#kind.inspector.message(bytes), bytes, () => {
       this.feed(to, { type: "message", from: member.id, bytes });
     });
   }
 
-  #carryOut(member: SimMember, effects: Effects): void {
-    const { id, life } = member;
+  #executeEffects(member: SimMember, effects: Effects): void {
+    const { id, incarnation } = member;
     if (effects.write !== null && Number.isFinite(member.diskDelayMs)) this.finishWrites(id, member.diskDelayMs);
     if (effects.wakeAt !== null) {
       const delay = Math.max(0, (effects.wakeAt - member.clock(this.time)) / member.rate);
-      this.after(delay + 1e-6, () => member.life === life && this.feed(id, { type: "tick" }));
+      this.after(delay + 1e-6, () => member.incarnation === incarnation && this.feed(id, { type: "tick" }));
     }
     if (effects.installSnapshot !== null) {
       member.install(effects.installSnapshot);
@@ -321,7 +322,8 @@ export class Cluster {
     const applied = member.applied;
     if (effects.committed.length > 0) {
       this.after(0.1, () => {
-        if (member.life === life) this.feed(id, { type: "applied", index: Math.min(applied, member.applied) });
+        if (member.incarnation === incarnation)
+          this.feed(id, { type: "applied", index: Math.min(applied, member.applied) });
       });
       this.#snapshotIfDue(member);
     }
@@ -330,13 +332,13 @@ export class Cluster {
   /** Completes, after a while, all writes that are under way now. */
   finishWrites(id: MemberId, delayMs: number): void {
     const member = this.member(id);
-    const { life } = member;
-    const number = member.disk.underway.at(-1)?.number;
+    const { incarnation } = member;
+    const number = member.disk.inFlight.at(-1)?.number;
     if (number === undefined) return;
     this.after(delayMs, () => {
       // A later, quicker write must not overtake: completing it completes this one, too.
-      if (member.life === life && member.up && member.disk.underway[0] !== undefined) {
-        if (member.disk.underway[0].number <= number) this.feed(id, { type: "durable", write: number });
+      if (member.incarnation === incarnation && member.up && member.disk.inFlight[0] !== undefined) {
+        if (member.disk.inFlight[0].number <= number) this.feed(id, { type: "durable", write: number });
       }
     });
   }
@@ -354,9 +356,9 @@ export class Cluster {
     const last = member.disk.snapshot?.meta.index ?? 0;
     if (every === 0 || member.applied < last + every) return;
     const meta = member.snapshotMeta;
-    const { hash, life, id } = member;
+    const { hash, incarnation, id } = member;
     this.after(3, () => {
-      if (member.life !== life || !member.up || member.paused) return;
+      if (member.incarnation !== incarnation || !member.up || member.paused) return;
       if (meta.index <= (member.disk.snapshot?.meta.index ?? 0)) return;
       member.disk.publish({ meta, hash });
       this.feed(id, {
@@ -369,10 +371,10 @@ export class Cluster {
   }
 
   #sendSnapshot(member: SimMember, to: MemberId, index: number): void {
-    const { id, life } = member;
+    const { id, incarnation } = member;
     const file = member.disk.snapshot;
     const report = (ok: boolean): void => {
-      if (member.life === life) this.feed(id, { type: "snapshotSent", to, index, ok });
+      if (member.incarnation === incarnation) this.feed(id, { type: "snapshotSent", to, index, ok });
     };
     if (file === null || file.meta.index < index) {
       this.after(1, () => report(false));

@@ -26,18 +26,18 @@ const noEffects: Effects = {
   wakeAt: null,
 };
 
-export const founders: Membership = createMembership([1n, 2n, 3n]);
-const founding = genesis(founders, new Uint8Array(0)).entries[0] as Entry;
+export const initialMembership: Membership = createMembership([1n, 2n, 3n]);
+const genesisEntry = genesis(initialMembership, new Uint8Array(0)).entries[0] as Entry;
 
-export class Puppet implements Engine {
+export class FakeEngine implements Engine {
   status: Status;
   log: Entry[];
-  life: number;
+  incarnation: number;
   writes = 0;
   readonly base: number;
 
-  constructor(id: MemberId, life: number, start: EngineStart) {
-    this.life = life;
+  constructor(id: MemberId, incarnation: number, start: EngineStart) {
+    this.incarnation = incarnation;
     this.log = [...start.entries];
     this.base = start.snapshot?.index ?? 0;
     this.status = {
@@ -50,7 +50,7 @@ export class Puppet implements Engine {
       lastIndex: this.base + this.log.length,
       durableIndex: 0,
       firstIndex: this.base + 1,
-      membership: start.snapshot?.membership ?? founders,
+      membership: start.snapshot?.membership ?? initialMembership,
       settled: false,
       transferee: 0n,
       untrusted: start.untrusted,
@@ -71,57 +71,57 @@ export class Puppet implements Engine {
   }
 }
 
-export class Theatre {
-  readonly properties: Properties = new Properties({ name: "raft", peek: raftPeek });
-  readonly puppets: Map<MemberId, Puppet> = new Map();
+export class FakeCluster {
+  readonly properties: Properties = new Properties({ name: "raft", inspector: raftPeek });
+  readonly engines: Map<MemberId, FakeEngine> = new Map();
   /** What all clocks say, ms. */
   now = 0;
 
   /** Three members of a new group, which have given out its first entry, unless the test starts them by itself. */
   constructor(ids: readonly MemberId[] = [1n, 2n, 3n]) {
     for (const id of ids) {
-      this.start(id, { entries: [founding], state: hardState({ epoch: 1 }) });
-      this.drain(id, { committed: [founding] });
+      this.start(id, { entries: [genesisEntry], state: hardState({ epoch: 1 }) });
+      this.drain(id, { committed: [genesisEntry] });
     }
   }
 
-  puppet(id: MemberId): Puppet {
-    return this.puppets.get(id) as Puppet;
+  engine(id: MemberId): FakeEngine {
+    return this.engines.get(id) as FakeEngine;
   }
 
   start(id: MemberId, start: Partial<EngineStart>, status: Partial<Status> = {}): void {
-    const whole = { state: null, snapshot: null, entries: [], untrusted: false, ...start };
-    const puppet = new Puppet(id, (this.puppets.get(id)?.life ?? 0) + 1, whole);
-    puppet.status = { ...puppet.status, ...status };
-    this.puppets.set(id, puppet);
-    this.properties.started(id, puppet.life, whole, puppet, { ...defaultEngine, id, seed: 1 });
+    const fullStart = { state: null, snapshot: null, entries: [], untrusted: false, ...start };
+    const engine = new FakeEngine(id, (this.engines.get(id)?.incarnation ?? 0) + 1, fullStart);
+    engine.status = { ...engine.status, ...status };
+    this.engines.set(id, engine);
+    this.properties.started(id, engine.incarnation, fullStart, engine, { ...defaultEngine, id, seed: 1 });
   }
 
   /** The member takes an input, and its status is this afterwards. */
   step(id: MemberId, status: Partial<Status>, input: Input = { type: "tick" }): void {
-    const puppet = this.puppet(id);
-    puppet.status = { ...puppet.status, ...status };
-    this.properties.stepped(id, puppet.life, input, this.now);
+    const engine = this.engine(id);
+    engine.status = { ...engine.status, ...status };
+    this.properties.stepped(id, engine.incarnation, input, this.now);
   }
 
   drain(id: MemberId, effects: Partial<Effects>): void {
-    const puppet = this.puppet(id);
-    this.properties.drained(id, puppet.life, { ...noEffects, ...effects }, puppet.status);
+    const engine = this.engine(id);
+    this.properties.drained(id, engine.incarnation, { ...noEffects, ...effects }, engine.status);
   }
 
   /** Entries are appended in memory and asked to be written, behind a truncation if one is named. */
   write(id: MemberId, entries: readonly Entry[], rest: Partial<Write> = {}): void {
-    const puppet = this.puppet(id);
+    const engine = this.engine(id);
     const { truncateFrom = null } = rest;
-    if (truncateFrom !== null) puppet.log.length = truncateFrom - puppet.base - 1;
-    puppet.log.push(...entries);
-    this.step(id, { lastIndex: puppet.base + puppet.log.length });
-    this.drain(id, { write: { number: ++puppet.writes, snapshot: null, truncateFrom, entries, state: null, ...rest } });
+    if (truncateFrom !== null) engine.log.length = truncateFrom - engine.base - 1;
+    engine.log.push(...entries);
+    this.step(id, { lastIndex: engine.base + engine.log.length });
+    this.drain(id, { write: { number: ++engine.writes, snapshot: null, truncateFrom, entries, state: null, ...rest } });
   }
 
   /** All its writes are on disk. */
   sync(id: MemberId): void {
-    this.step(id, {}, { type: "durable", write: this.puppet(id).writes });
+    this.step(id, {}, { type: "durable", write: this.engine(id).writes });
   }
 
   /** Writes entries, and they are durable. */
@@ -145,25 +145,25 @@ export class Theatre {
   }
 
   /** It becomes the leader of an epoch, by the votes of those who have no later one on disk. */
-  lead(id: MemberId, epoch: number, voters: readonly MemberId[] = [...this.puppets.keys()]): void {
-    for (const voter of voters) if (this.#onDisk(voter) < epoch) this.vote(voter, epoch, id);
+  lead(id: MemberId, epoch: number, voters: readonly MemberId[] = [...this.engines.keys()]): void {
+    for (const voter of voters) if (this.#durableEpoch(voter) < epoch) this.vote(voter, epoch, id);
     this.step(id, { role: "leader", epoch, leader: id });
     this.drain(id, {});
   }
 
-  #onDisk(id: MemberId): number {
+  #durableEpoch(id: MemberId): number {
     return this.properties.members.get(id)?.durableEpoch ?? 0;
   }
 
   /** Members 1 to 3 hold these entries, and the leader commits them. */
   commit(leader: MemberId, entries: readonly Entry[]): void {
-    for (const id of this.puppets.keys()) this.store(id, entries);
+    for (const id of this.engines.keys()) this.store(id, entries);
     this.step(leader, { commit: entries.at(-1)?.index ?? 0 });
     this.drain(leader, { committed: entries });
   }
 
   /** A message arrives. */
-  tell(from: MemberId, to: MemberId, epoch: number, message: Message): Uint8Array {
+  deliver(from: MemberId, to: MemberId, epoch: number, message: Message): Uint8Array {
     const bytes = joined(this.message(to, epoch, message).pieces);
     this.step(to, {}, { type: "message", from, bytes });
     return bytes;
@@ -179,7 +179,7 @@ export function hardState(state: Partial<HardState>): Uint8Array {
   return encodeHardState({ ...noHardState, ...state });
 }
 
-export function snapshotAt(index: number, epoch: number, membership: Membership = founders): SnapshotMeta {
+export function snapshotAt(index: number, epoch: number, membership: Membership = initialMembership): SnapshotMeta {
   return { index, epoch, membership };
 }
 
@@ -189,11 +189,11 @@ export function noop(epoch: number, index: number): Entry {
 }
 
 /** What is acted out violates this property, in such words. */
-export function violates(property: string, what: RegExp, act: () => void): void {
+export function assertViolation(property: string, pattern: RegExp, act: () => void): void {
   assert.throws(act, (error: unknown) => {
     assert.ok(error instanceof SafetyViolation, String(error));
     assert.equal(error.property, property);
-    assert.match(error.message, what);
+    assert.match(error.message, pattern);
     return true;
   });
 }

@@ -7,39 +7,39 @@
  */
 import type { MemberId } from "../../../environment.ts";
 import { knownMemberships } from "../invariant-checks/known-memberships.ts";
-import { bearable, getsOn } from "../invariant-checks/quorum.ts";
+import { canMakeProgress, faultTolerance } from "../invariant-checks/quorum.ts";
 import { SafetyViolation } from "../invariant-checks/violation.ts";
 import { isJoint, type Membership } from "../membership.ts";
 import type { Cluster } from "./cluster.ts";
-import type { Stage } from "./scenario-context.ts";
+import type { ScenarioContext } from "./scenario-context.ts";
 
 /** Half a second each. */
-const ATTEMPTS = 60;
+const MAX_ATTEMPTS = 60;
 
-export class ComingTogether {
-  readonly #stage: Stage;
+export class LivenessCheck {
+  readonly #context: ScenarioContext;
   readonly #cluster: Cluster;
   readonly #ids: readonly MemberId[];
   readonly #reportLinks: boolean;
 
   /** @param reportLinks whether members are told when links come back. */
-  constructor(stage: Stage, reportLinks: boolean) {
-    this.#stage = stage;
-    this.#cluster = stage.cluster;
-    this.#ids = stage.ids;
+  constructor(context: ScenarioContext, reportLinks: boolean) {
+    this.#context = context;
+    this.#cluster = context.cluster;
+    this.#ids = context.ids;
     this.#reportLinks = reportLinks;
   }
 
   run(): void {
     Object.assign(this.#cluster.network, { lossRate: 0, duplicateRate: 0, maxDelayMs: 2 });
-    this.#mend(this.#ids);
-    this.#healthyQuorum();
-    this.#mend(this.#ids);
-    this.#everybody();
+    this.#repair(this.#ids);
+    this.#checkHealthyQuorum();
+    this.#repair(this.#ids);
+    this.#checkAllMembers();
   }
 
   /** Ends what is wrong with these and between them, in no time. */
-  #mend(ids: readonly MemberId[]): void {
+  #repair(ids: readonly MemberId[]): void {
     const cluster = this.#cluster;
     for (const id of ids) {
       cluster.start(id);
@@ -56,30 +56,34 @@ export class ComingTogether {
     }
   }
 
-  #healthyQuorum(): void {
+  #checkHealthyQuorum(): void {
     const quorum = this.#chooseQuorum();
     if (quorum === null) return;
     const cluster = this.#cluster;
     const outside = this.#ids.filter((id) => !quorum.includes(id));
-    const { random } = this.#stage;
-    const leader = this.#stage.actingLeader();
-    if (leader !== 0n && random.chance(0.4)) cluster.transfer(leader, this.#stage.anyone());
-    for (const id of outside) this.#trouble(id);
+    const { random } = this.#context;
+    const leader = this.#context.actingLeader();
+    if (leader !== 0n && random.chance(0.4)) cluster.transfer(leader, this.#context.randomMember());
+    for (const id of outside) this.#injectFault(id);
     // Some troubles take a while to show: what was promised is not one write, but to go on.
-    for (let rounds = random.below(16); rounds > 0; rounds--) this.#writeEverywhere();
+    for (let rounds = random.below(16); rounds > 0; rounds--) this.#proposeToAllLeaders();
     const calls: number[] = [];
-    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      calls.push(...this.#writeEverywhere());
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+      calls.push(...this.#proposeToAllLeaders());
       if (calls.some((call) => cluster.isCommitted(call))) return;
     }
     const names = quorum.map((id) => id.toString(16)).join(",");
-    throw new SafetyViolation("a healthy quorum gets on", `no write at ${names} within ${ATTEMPTS / 2} s`, { outside });
+    throw new SafetyViolation("a healthy quorum gets on", `no write at ${names} within ${MAX_ATTEMPTS / 2} s`, {
+      outside,
+    });
   }
 
   /** Everybody who believes to lead gets a proposal; then half a second passes. */
-  #writeEverywhere(): number[] {
+  #proposeToAllLeaders(): number[] {
     const cluster = this.#cluster;
-    const leaders = this.#ids.filter((id) => this.#stage.acts(id) && cluster.engine(id).status.role === "leader");
+    const leaders = this.#ids.filter(
+      (id) => this.#context.isRunning(id) && cluster.engine(id).status.role === "leader",
+    );
     const calls = leaders.map((id) => cluster.propose(id, new Uint8Array([4, 5, 6])));
     cluster.run(500);
     return calls;
@@ -90,31 +94,31 @@ export class ComingTogether {
    * leader. Null: there are not enough.
    */
   #chooseQuorum(): MemberId[] | null {
-    const { random } = this.#stage;
+    const { random } = this.#context;
     const status = (id: MemberId) => this.#cluster.engine(id).status;
     const committed = this.#cluster.properties.committed;
     const memberships: Membership[] = this.#ids.flatMap((id) => knownMemberships(this.#cluster.engine(id)));
-    const inForce = committed.membershipAt(committed.last);
-    if (inForce !== null) memberships.push(inForce);
+    const current = committed.membershipAt(committed.last);
+    if (current !== null) memberships.push(current);
     // Right behind a change, those who take over may know of nothing yet, in Paxos: then who does is needed.
-    const suffice = (ids: readonly MemberId[]): boolean =>
+    const isSufficient = (ids: readonly MemberId[]): boolean =>
       ids.some((id) => status(id).lastIndex >= committed.last) &&
-      memberships.every((membership) => getsOn(membership, this.#cluster.quorums, (id) => ids.includes(id)));
+      memberships.every((membership) => canMakeProgress(membership, this.#cluster.quorums, (id) => ids.includes(id)));
     let chosen = this.#ids.filter((id) => !status(id).untrusted);
-    if (!suffice(chosen)) return null;
+    if (!isSufficient(chosen)) return null;
     const { leader } = this.#cluster;
     const order = chosen.map((id) => ({ id, rank: id === leader ? random.fraction() / 3 : random.fraction() }));
     order.sort((a, b) => a.rank - b.rank);
     for (const { id } of order.slice(0, 1 + random.below(order.length))) {
       const without = chosen.filter((other) => other !== id);
-      if (suffice(without)) chosen = without;
+      if (isSufficient(without)) chosen = without;
     }
     return chosen;
   }
 
   /** Something that lasts befalls a member outside the quorum. */
-  #trouble(id: MemberId): void {
-    const { random } = this.#stage;
+  #injectFault(id: MemberId): void {
+    const { random } = this.#context;
     const cluster = this.#cluster;
     const others = this.#ids.filter((other) => other !== id);
     const kind = random.below(7);
@@ -132,21 +136,21 @@ export class ComingTogether {
   }
 
   /** There is a leader, all members agree, and writes and reads go through. */
-  #everybody(): void {
+  #checkAllMembers(): void {
     const cluster = this.#cluster;
-    if (this.#hopeless()) return;
+    if (this.#mayLackTrustedQuorum()) return;
     // A leadership may still be on the move (preferred members, stalled disks): ask until it is through.
-    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const leader = this.#elect();
       const call = cluster.propose(leader, new Uint8Array([1, 2, 3]));
       const before = cluster.readsDone.length;
       cluster.read(leader);
       cluster.run(500);
-      const whole = !isJoint(cluster.engine(leader).status.membership);
-      const answered = cluster.isCommitted(call) && cluster.readsDone.length > before;
-      if (whole && answered && cluster.agree(this.#takingPart())) return;
+      const isStable = !isJoint(cluster.engine(leader).status.membership);
+      const completed = cluster.isCommitted(call) && cluster.readsDone.length > before;
+      if (isStable && completed && cluster.agree(this.#currentMembers())) return;
     }
-    throw new SafetyViolation("all come together", `no progress for ${ATTEMPTS / 2} s after the faults ended`, {});
+    throw new SafetyViolation("all come together", `no progress for ${MAX_ATTEMPTS / 2} s after the faults ended`, {});
   }
 
   #elect(): MemberId {
@@ -158,7 +162,7 @@ export class ComingTogether {
     }
   }
 
-  #takingPart(): MemberId[] {
+  #currentMembers(): MemberId[] {
     const { membership } = this.#cluster.engine(this.#elect()).status;
     return [...membership.voters, ...membership.outgoing, ...membership.learners];
   }
@@ -168,10 +172,10 @@ export class ComingTogether {
    * or where one acceptance is enough to choose a value.
    * No leader can then exist, rightly; only safety was to be seen.
    */
-  #hopeless(): boolean {
+  #mayLackTrustedQuorum(): boolean {
     const status = this.#ids.map((id) => this.#cluster.engine(id).status);
     const known = this.#ids.flatMap((id) => knownMemberships(this.#cluster.engine(id)));
-    const isFragile = known.some(({ voters }) => bearable(voters.length, this.#cluster.quorums) < 1);
+    const isFragile = known.some(({ voters }) => faultTolerance(voters.length, this.#cluster.quorums) < 1);
     return status.some(({ untrusted }) => untrusted) && isFragile;
   }
 }

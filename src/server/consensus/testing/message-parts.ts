@@ -1,6 +1,6 @@
 /** The parts that messages play, whatever each protocol calls them: for schedules that hold up or drop one kind. */
 
-const kinds = {
+const categories = {
   /** Asks to become leader. */
   candidacy: ["vote", "preVote", "prepare", "survey", "leaderInfo"],
   /** The leader's wish that the receiver take over. */
@@ -13,6 +13,6 @@ const kinds = {
 } as const;
 
 /** Whether a message of this type, as its protocol calls it, plays this part. */
-export function plays(part: keyof typeof kinds, type: string): boolean {
-  return (kinds[part] as readonly string[]).includes(type);
+export function isInCategory(category: keyof typeof categories, type: string): boolean {
+  return (categories[category] as readonly string[]).includes(type);
 }

@@ -14,11 +14,11 @@ export interface Sent {
   readonly message: Message;
 }
 
-export interface SoloEffects extends Effects {
+export interface HarnessEffects extends Effects {
   readonly sent: readonly Sent[];
 }
 
-export interface SoloSetup {
+export interface HarnessSetup {
   readonly voters?: readonly MemberId[];
   readonly learners?: readonly MemberId[];
   readonly options?: Partial<EngineOptions>;
@@ -43,12 +43,12 @@ export function membershipEntry(epoch: number, index: number, membership: Member
 }
 
 /** Member 1 with peers; knows who is a voter from entry 1, unless it joins with nothing (`voters: []`). */
-export class Solo {
+export class RaftHarness {
   readonly engine: Raft;
   now = 1000;
   #write = 0;
 
-  constructor(setup: SoloSetup = {}) {
+  constructor(setup: HarnessSetup = {}) {
     const { voters = [1n, 2n, 3n], learners = [], epochs = [] } = setup;
     const entries: Entry[] = [];
     if (voters.length > 0) entries.push(membershipEntry(1, 1, createMembership(voters, learners)));
@@ -61,36 +61,36 @@ export class Solo {
   }
 
   /** Feeds an input and takes the effects. */
-  step(input: Input): SoloEffects {
+  step(input: Input): HarnessEffects {
     this.engine.step(input, this.now);
     return this.take();
   }
 
-  take(): SoloEffects {
+  take(): HarnessEffects {
     const effects = this.engine.effects();
     if (effects.write !== null) this.#write = effects.write.number;
     const sent = effects.messages.map(({ to, after, pieces }) => ({ to, after, ...decodeMessage(joined(pieces)) }));
     return { ...effects, sent };
   }
 
-  receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): SoloEffects {
-    const whole = { epoch: this.engine.status.epoch, incarnation: 7, priority: 0, untrusted: false, stalled: false };
-    const pieces = encodeMessage({ ...whole, ...envelope }, message);
+  receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): HarnessEffects {
+    const defaults = { epoch: this.engine.status.epoch, incarnation: 7, priority: 0, untrusted: false, stalled: false };
+    const pieces = encodeMessage({ ...defaults, ...envelope }, message);
     return this.step({ type: "message", from, bytes: joined(pieces) });
   }
 
   /** Everything written so far is on disk. */
-  sync(): SoloEffects {
+  sync(): HarnessEffects {
     return this.step({ type: "durable", write: this.#write });
   }
 
-  tick(ms: number): SoloEffects {
+  tick(ms: number): HarnessEffects {
     this.now += ms;
     return this.step({ type: "tick" });
   }
 
   /** Lets time pass in small ticks until the member stands for (pre-)election. */
-  timeOut(): SoloEffects {
+  timeOut(): HarnessEffects {
     for (let i = 0; i < 200; i++) {
       const effects = this.tick(25);
       if (this.engine.status.role !== "follower") return effects;
@@ -99,9 +99,9 @@ export class Solo {
   }
 
   /** Time out and win the pre-vote: the effects in which it asks for votes. */
-  stand(yes: readonly MemberId[] = [2n, 3n]): SoloEffects {
+  campaign(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
     let effects = this.timeOut();
-    for (const from of yes) {
+    for (const from of supporters) {
       if (this.engine.status.role !== "preCandidate") break;
       const proposedEpoch = this.engine.status.epoch + 1;
       effects = this.receive(from, { type: "preVoteResponse", proposedEpoch, granted: true });
@@ -110,10 +110,10 @@ export class Solo {
   }
 
   /** Becomes leader with the votes of these peers; the effects of the moment it wins. */
-  lead(yes: readonly MemberId[] = [2n, 3n]): SoloEffects {
-    this.stand(yes);
+  lead(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
+    this.campaign(supporters);
     this.sync();
-    for (const from of yes) {
+    for (const from of supporters) {
       const effects = this.receive(from, { type: "voteResponse", granted: true });
       if (this.engine.status.role === "leader") return effects;
     }
@@ -122,18 +122,18 @@ export class Solo {
   }
 
   /** A peer acknowledges everything up to `index`. */
-  ack(from: MemberId, index: number, envelope: Partial<Envelope> = {}): SoloEffects {
+  ack(from: MemberId, index: number, envelope: Partial<Envelope> = {}): HarnessEffects {
     const rest = { session: this.session(from), hintIndex: 0, hintEpoch: 0, lastIndex: index };
     return this.receive(from, { type: "appendResponse", ok: true, index, ...rest }, envelope);
   }
 
   /** Leads and has committed an entry of its epoch. */
-  settle(yes: readonly MemberId[] = [2n, 3n]): SoloEffects {
-    this.lead(yes);
+  settle(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
+    this.lead(supporters);
     const { lastIndex } = this.engine.status;
     this.sync();
     let effects = this.take();
-    for (const from of yes) effects = this.ack(from, lastIndex);
+    for (const from of supporters) effects = this.ack(from, lastIndex);
     return effects;
   }
 
@@ -143,7 +143,7 @@ export class Solo {
     return this.sessions.get(peer) ?? 1;
   }
 
-  propose(text = "x"): SoloEffects {
+  propose(text = "x"): HarnessEffects {
     const { epoch } = this.engine.status;
     return this.step({ type: "propose", id: 1, epoch, data: new TextEncoder().encode(text) });
   }
@@ -155,7 +155,7 @@ export class Solo {
     prev: { index: number; epoch: number },
     entries: readonly Entry[],
     commit = 0,
-  ): SoloEffects {
+  ): HarnessEffects {
     return this.receive(
       from,
       { type: "append", session: 1, prevIndex: prev.index, prevEpoch: prev.epoch, commit, entries },
@@ -174,4 +174,4 @@ export function ofType<T extends Message["type"]>(
   );
 }
 
-export const nobody: Membership = emptyMembership;
+export const noMembers: Membership = emptyMembership;

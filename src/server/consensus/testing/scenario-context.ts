@@ -3,7 +3,7 @@ import type { MemberId } from "../../../environment.ts";
 import type { SeededRandom } from "../random.ts";
 import type { Cluster } from "./cluster.ts";
 
-export class Stage {
+export class ScenarioContext {
   readonly cluster: Cluster;
   readonly random: SeededRandom;
   readonly ids: readonly MemberId[];
@@ -20,7 +20,7 @@ export class Stage {
     this.clockDrift = clockDrift;
   }
 
-  anyone(): MemberId {
+  randomMember(): MemberId {
     return this.oneOf(this.ids);
   }
 
@@ -38,7 +38,7 @@ export class Stage {
     return leader === 0n || this.cluster.member(leader).paused ? 0n : leader;
   }
 
-  acts(id: MemberId): boolean {
+  isRunning(id: MemberId): boolean {
     const member = this.cluster.member(id);
     return member.up && !member.paused;
   }
@@ -60,7 +60,7 @@ export class Stage {
   /** Everybody who believes to lead is asked. */
   readFromLeaders(): void {
     for (const id of this.ids) {
-      if (this.acts(id) && this.cluster.engine(id).status.role === "leader") this.cluster.read(id);
+      if (this.isRunning(id) && this.cluster.engine(id).status.role === "leader") this.cluster.read(id);
     }
   }
 
@@ -81,7 +81,7 @@ export class Stage {
   }
 
   /** A leader that everybody hears, on sound disks, if there is one within a while; 0n otherwise. */
-  calm(): MemberId {
+  stabilize(): MemberId {
     const { cluster } = this;
     cluster.heal();
     for (const id of this.ids) {
@@ -99,7 +99,7 @@ export class Stage {
     return this.actingLeader();
   }
 
-  votersBut(leader: MemberId): MemberId[] {
+  votersExcept(leader: MemberId): MemberId[] {
     const { voters } = this.cluster.engine(leader).status.membership;
     return voters.filter((id) => id !== leader && this.ids.includes(id));
   }
@@ -116,7 +116,7 @@ export class Stage {
     const { disk } = member;
     const lost = random.below(disk.entries.length + 1);
     // What replaced entries may be among what is lost: they are found again, and the engine's state is newer than they.
-    if (disk.older !== null && lost % 3 === 0) disk.entries = [...disk.older];
+    if (disk.beforeTruncation !== null && lost % 3 === 0) disk.entries = [...disk.beforeTruncation];
     else disk.entries.splice(disk.entries.length - lost, lost);
     disk.untrusted = true;
     cluster.properties.lost(id);
@@ -128,12 +128,12 @@ export class Stage {
   endDamage(): void {
     if (this.#damaged === null) return;
     const { engine, disk } = this.cluster.member(this.#damaged);
-    if (engine === null || engine.status.untrusted || disk.underway.length > 0) return;
+    if (engine === null || engine.status.untrusted || disk.inFlight.length > 0) return;
     disk.untrusted = false;
     this.#damaged = null;
   }
 
-  tellLinkLost(peer: MemberId): void {
+  reportLinkLost(peer: MemberId): void {
     for (const id of this.othersThan(peer)) this.cluster.feed(id, { type: "linkLost", peer });
   }
 }

@@ -18,21 +18,21 @@ export class SimDisk {
   /** The log as far as it is durable; contiguous, beginning anywhere. */
   entries: Entry[] = [];
   /** Handed over, not durable yet; in order. */
-  underway: Write[] = [];
+  inFlight: Write[] = [];
   /** Acknowledged entries got lost and the storage knows it. */
   untrusted = false;
   /** The log before entries of it were last replaced by others; null: none were. */
-  older: readonly Entry[] | null = null;
+  beforeTruncation: readonly Entry[] | null = null;
   #release: { readonly index: number; readonly after: number } | null = null;
 
   begin(write: Write): void {
-    this.underway.push(write);
+    this.inFlight.push(write);
   }
 
   /** Completes all writes up to this number. */
   complete(number: number): void {
-    while (this.underway.length > 0 && (this.underway[0] as Write).number <= number) {
-      this.#perform(this.underway.shift() as Write);
+    while (this.inFlight.length > 0 && (this.inFlight[0] as Write).number <= number) {
+      this.#perform(this.inFlight.shift() as Write);
     }
     this.#releaseIfDue();
   }
@@ -45,7 +45,7 @@ export class SimDisk {
     }
     if (write.truncateFrom !== null) {
       const from = write.truncateFrom;
-      this.older = this.entries;
+      this.beforeTruncation = this.entries;
       this.entries = this.entries.filter((entry) => entry.index < from);
     }
     const last = this.entries.at(-1);
@@ -59,8 +59,8 @@ export class SimDisk {
 
   /** The power fails: the first `survivors` of the writes under way made it. */
   crash(survivors: number): void {
-    for (const write of this.underway.slice(0, survivors)) this.#perform(write);
-    this.underway = [];
+    for (const write of this.inFlight.slice(0, survivors)) this.#perform(write);
+    this.inFlight = [];
     this.#release = null;
   }
 
@@ -74,14 +74,14 @@ export class SimDisk {
    * would be left alone behind the snapshot.
    */
   release(index: number): void {
-    this.#release = { index, after: this.underway.at(-1)?.number ?? 0 };
+    this.#release = { index, after: this.inFlight.at(-1)?.number ?? 0 };
     this.#releaseIfDue();
   }
 
   #releaseIfDue(): void {
     if (this.#release === null) return;
     const { index, after } = this.#release;
-    const [oldest] = this.underway;
+    const [oldest] = this.inFlight;
     if (oldest !== undefined && oldest.number <= after) return;
     this.#release = null;
     let drop = 0;

@@ -17,7 +17,7 @@ export class SimMember {
   readonly disk: SimDisk = new SimDisk();
   engine: Engine | null = null;
   /** Counts lives: what was scheduled for an earlier one is void. */
-  life = 0;
+  incarnation = 0;
   /** This member's clock runs at `rate` of the true time, from `offset` on. */
   rate = 1;
   offset = 0;
@@ -56,7 +56,7 @@ export class SimMember {
 
   start(factory: EngineFactory, options: EngineOptions, trueTime: number): void {
     const start = this.disk.open();
-    this.life++;
+    this.incarnation++;
     this.#held = [];
     this.#durable = 0;
     this.waiting = [];

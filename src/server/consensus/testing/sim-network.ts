@@ -3,7 +3,7 @@
  * cut one way or both.
  */
 import type { MemberId } from "../../../environment.ts";
-import type { PeekedMessage } from "../inspect.ts";
+import type { InspectedMessage } from "../inspect.ts";
 import type { SeededRandom } from "../random.ts";
 
 export interface NetworkFaults {
@@ -22,9 +22,9 @@ export class SimNetwork implements NetworkFaults {
   /** Links cut, one way: `from>to`. */
   readonly cut: Set<string> = new Set();
   /** Sees each message before it is sent; false drops it. */
-  filter: (from: MemberId, to: MemberId, message: PeekedMessage, bytes: Uint8Array) => boolean = () => true;
+  filter: (from: MemberId, to: MemberId, message: InspectedMessage, bytes: Uint8Array) => boolean = () => true;
   /** Holds single messages up, by sender, receiver and kind; ms on top of the drawn delay. */
-  holdUp: (from: MemberId, to: MemberId, message: PeekedMessage) => number = () => 0;
+  extraDelayMs: (from: MemberId, to: MemberId, message: InspectedMessage) => number = () => 0;
   readonly #random: SeededRandom;
   readonly #after: (ms: number, run: () => void) => void;
 
@@ -47,14 +47,14 @@ export class SimNetwork implements NetworkFaults {
   }
 
   /** Sends a message; what is on its way when a link is cut is lost with it. */
-  send(from: MemberId, to: MemberId, message: PeekedMessage | null, bytes: Uint8Array, arrive: () => void): void {
+  send(from: MemberId, to: MemberId, message: InspectedMessage | null, bytes: Uint8Array, arrive: () => void): void {
     if (message !== null && !this.filter(from, to, message, bytes)) return;
-    const held = message === null ? 0 : this.holdUp(from, to, message);
+    const extraMs = message === null ? 0 : this.extraDelayMs(from, to, message);
     const random = this.#random;
     const copies = random.chance(this.duplicateRate) ? 2 : 1;
     for (let i = 0; i < copies; i++) {
       if (random.chance(this.lossRate)) continue;
-      this.#after(random.between(this.minDelayMs, this.maxDelayMs) + held, () => {
+      this.#after(random.between(this.minDelayMs, this.maxDelayMs) + extraMs, () => {
         if (!this.isCut(from, to)) arrive();
       });
     }

@@ -7,10 +7,10 @@ import type { EngineKind } from "../engines.ts";
 import type { MembershipChange } from "../membership.ts";
 import { SeededRandom } from "../random.ts";
 import { Cluster } from "./cluster.ts";
-import { ComingTogether } from "./liveness.ts";
-import { Stage } from "./scenario-context.ts";
+import { LivenessCheck } from "./liveness.ts";
+import { ScenarioContext } from "./scenario-context.ts";
 import type { SwarmPlan } from "./swarm-plan.ts";
-import { undergo } from "./targeted.ts";
+import { runTargetedScenario } from "./targeted.ts";
 
 export { drawPlan } from "./swarm-plan.ts";
 
@@ -44,11 +44,11 @@ export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
     reportLinks: plan.reportLinks,
   });
   // Two clocks differ by at most the drift over an election timeout of 1000 ms.
-  const stage = new Stage(cluster, random, ids, plan.clockDriftMs / 1000 / 2.2);
-  const swarm = new Swarm(plan, stage);
+  const context = new ScenarioContext(cluster, random, ids, plan.clockDriftMs / 1000 / 2.2);
+  const swarm = new Swarm(plan, context);
   try {
     for (let step = 0; step < plan.steps; step++) swarm.step();
-    new ComingTogether(stage, plan.reportLinks).run();
+    new LivenessCheck(context, plan.reportLinks).run();
   } catch (error) {
     throw new Error(`seed ${plan.seed}: ${(error as Error).message}\n${cluster.describe()}\n${JSON.stringify(plan)}`, {
       cause: error,
@@ -59,15 +59,15 @@ export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
 }
 
 class Swarm {
-  readonly #stage: Stage;
+  readonly #context: ScenarioContext;
   readonly #cluster: Cluster;
   readonly #plan: SwarmPlan;
   readonly #random: SeededRandom;
   readonly #ids: readonly MemberId[];
 
-  constructor(plan: SwarmPlan, stage: Stage) {
-    const { cluster, random, ids, clockDrift } = stage;
-    this.#stage = stage;
+  constructor(plan: SwarmPlan, context: ScenarioContext) {
+    const { cluster, random, ids, clockDrift } = context;
+    this.#context = context;
     this.#cluster = cluster;
     this.#plan = plan;
     this.#random = random;
@@ -90,25 +90,26 @@ class Swarm {
   /** One thing happens, then some time passes. */
   step(): void {
     const random = this.#random;
-    const { ordeals, ordealRate } = this.#plan;
-    if (ordeals.length > 0 && random.chance(ordealRate)) undergo(this.#stage.oneOf(ordeals), this.#stage);
-    const client = random.below(4);
-    for (let i = 0; i < client; i++) this.#ask();
-    if (random.chance(0.5)) this.#fault();
+    const { targetedScenarios, targetedRate } = this.#plan;
+    if (targetedScenarios.length > 0 && random.chance(targetedRate))
+      runTargetedScenario(this.#context.oneOf(targetedScenarios), this.#context);
+    const requests = random.below(4);
+    for (let i = 0; i < requests; i++) this.#sendRequest();
+    if (random.chance(0.5)) this.#injectFault();
     this.#cluster.run(random.chance(0.2) ? random.between(200, 2500) : random.between(0, 60));
-    this.#stage.endDamage();
+    this.#context.endDamage();
   }
 
-  #ask(): void {
-    const stage = this.#stage;
+  #sendRequest(): void {
+    const context = this.#context;
     const { leader } = this.#cluster;
-    const id = this.#random.chance(0.6) && leader !== 0n ? leader : stage.anyone();
-    if (!stage.acts(id)) return;
+    const id = this.#random.chance(0.6) && leader !== 0n ? leader : context.randomMember();
+    if (!context.isRunning(id)) return;
     if (this.#random.chance(0.4)) this.#cluster.read(id);
-    else stage.propose(id);
+    else context.propose(id);
   }
 
-  #fault(): void {
+  #injectFault(): void {
     const plan = this.#plan;
     const faults: (() => void)[] = [];
     if (plan.partitions) faults.push(() => this.#partition());
@@ -117,7 +118,7 @@ class Swarm {
     if (plan.slowDisks) faults.push(() => this.#slowDisk());
     if (plan.reconfigurations) faults.push(() => this.#reconfigure());
     if (plan.transfers) faults.push(() => this.#transfer());
-    if (plan.damage) faults.push(() => this.#stage.damage(this.#stage.anyone()));
+    if (plan.damage) faults.push(() => this.#context.damage(this.#context.randomMember()));
     if (faults.length > 0) (faults[this.#random.below(faults.length)] as () => void)();
   }
 
@@ -127,7 +128,7 @@ class Swarm {
     if (random.chance(0.4)) return cluster.heal();
     const kind = random.below(4);
     if (kind === 0)
-      cluster.isolate(random.chance(0.5) && cluster.leader !== 0n ? cluster.leader : this.#stage.anyone());
+      cluster.isolate(random.chance(0.5) && cluster.leader !== 0n ? cluster.leader : this.#context.randomMember());
     else if (kind === 1) {
       for (const a of this.#ids) {
         if (!random.chance(0.5)) continue;
@@ -135,7 +136,7 @@ class Swarm {
       }
     } else {
       // One way only.
-      const a = this.#stage.anyone();
+      const a = this.#context.randomMember();
       for (const b of this.#ids)
         if (random.chance(0.6)) cluster.network.cut.add(kind === 2 ? `${a}>${b}` : `${b}>${a}`);
     }
@@ -150,35 +151,36 @@ class Swarm {
   #crash(): void {
     const random = this.#random;
     const cluster = this.#cluster;
-    const id = random.chance(0.3) && cluster.leader !== 0n ? cluster.leader : this.#stage.anyone();
+    const id = random.chance(0.3) && cluster.leader !== 0n ? cluster.leader : this.#context.randomMember();
     if (random.chance(0.1)) for (const each of this.#ids) cluster.crash(each, "some");
     else if (cluster.member(id).up) return cluster.crash(id, "some");
     for (const each of this.#ids) if (random.chance(0.8)) cluster.start(each);
   }
 
   #pause(): void {
-    const id = this.#random.chance(0.5) && this.#cluster.leader !== 0n ? this.#cluster.leader : this.#stage.anyone();
+    const id =
+      this.#random.chance(0.5) && this.#cluster.leader !== 0n ? this.#cluster.leader : this.#context.randomMember();
     if (this.#cluster.member(id).paused) this.#cluster.resume(id);
     else this.#cluster.pause(id);
   }
 
   #slowDisk(): void {
     const random = this.#random;
-    const id = this.#stage.anyone();
+    const id = this.#context.randomMember();
     const member = this.#cluster.member(id);
-    const was = member.diskDelayMs;
+    const previousDelayMs = member.diskDelayMs;
     member.diskDelayMs = random.chance(0.4)
       ? 1
       : random.chance(0.5)
         ? random.between(5, 300)
         : Number.POSITIVE_INFINITY;
-    if (was === Number.POSITIVE_INFINITY) this.#cluster.finishWrites(id, 1);
+    if (previousDelayMs === Number.POSITIVE_INFINITY) this.#cluster.finishWrites(id, 1);
   }
 
   #reconfigure(): void {
     const random = this.#random;
     const cluster = this.#cluster;
-    const leader = this.#stage.actingLeader();
+    const leader = this.#context.actingLeader();
     if (leader === 0n) return;
     const set: { id: MemberId; role: "voter" | "learner" }[] = [];
     const remove: MemberId[] = [];
@@ -192,8 +194,8 @@ class Swarm {
   }
 
   #transfer(): void {
-    const leader = this.#stage.actingLeader();
+    const leader = this.#context.actingLeader();
     if (leader === 0n) return;
-    this.#cluster.transfer(leader, this.#random.chance(0.3) ? 0n : this.#stage.anyone());
+    this.#cluster.transfer(leader, this.#random.chance(0.3) ? 0n : this.#context.randomMember());
   }
 }

@@ -3,7 +3,7 @@
  * random faults reach too seldom.
  */
 
-import type { Stage } from "./scenario-context.ts";
+import type { ScenarioContext } from "./scenario-context.ts";
 import { tornReturn } from "./targeted/crash-during-truncation.ts";
 import { lateAnswers } from "./targeted/delayed-heartbeats.ts";
 import { lateHandOver } from "./targeted/delayed-transfer.ts";
@@ -15,7 +15,7 @@ import { changeOfGuard } from "./targeted/mass-replacement.ts";
 import { echoes } from "./targeted/pre-restart-responses.ts";
 import { unawareLeader } from "./targeted/stale-leader.ts";
 
-export type OrdealName =
+export type TargetedScenarioName =
   | "echoes"
   | "figureEight"
   | "forgottenPromises"
@@ -27,7 +27,7 @@ export type OrdealName =
   | "unawareLeader"
   | "changeOfGuard";
 
-const ordeals: { readonly [name in OrdealName]: (stage: Stage) => void } = {
+const scenarios: { readonly [name in TargetedScenarioName]: (context: ScenarioContext) => void } = {
   echoes,
   figureEight,
   forgottenPromises,
@@ -40,12 +40,12 @@ const ordeals: { readonly [name in OrdealName]: (stage: Stage) => void } = {
   changeOfGuard,
 };
 
-export const ordealNames: readonly OrdealName[] = Object.keys(ordeals) as OrdealName[];
+export const targetedScenarioNames: readonly TargetedScenarioName[] = Object.keys(scenarios) as TargetedScenarioName[];
 
 /** Runs one. It may leave links cut and members down, but holds up and filters no messages any more. */
-export function undergo(name: OrdealName, stage: Stage): void {
-  const { network } = stage.cluster;
-  ordeals[name](stage);
+export function runTargetedScenario(name: TargetedScenarioName, context: ScenarioContext): void {
+  const { network } = context.cluster;
+  scenarios[name](context);
   network.filter = () => true;
-  network.holdUp = () => 0;
+  network.extraDelayMs = () => 0;
 }

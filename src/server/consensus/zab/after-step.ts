@@ -12,7 +12,7 @@ import type { Leadership, ZabState } from "./state.ts";
 import { resign } from "./transfer.ts";
 
 /** @param commitBefore the commit index before the step. */
-export function drawConsequences(s: ZabState, commitBefore: number): void {
+export function afterStep(s: ZabState, commitBefore: number): void {
   const epoch = epochToPrepare(s);
   if (epoch !== null) startDiscovery(s, epoch, false, `elected in round ${s.round} with ${describeHistory(s.history)}`);
   if (s.leading !== null && s.commit > commitBefore) afterCommit(s, s.leading, commitBefore);

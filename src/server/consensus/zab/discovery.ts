@@ -18,16 +18,24 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
-import { noteTrust } from "../common/peer-health.ts";
+import { formatId } from "../common/format-id.ts";
+import { recordTrust } from "../common/peer-health.ts";
 import { allMembers, hasQuorum, isMember, voteOutcome } from "../membership.ts";
-import { isBound, mayStand, sitOut, startLooking, tellSettled } from "./election.ts";
+import { backOff, canCampaign, isBoundToLeader, sendCurrentLeader, startLooking } from "./election.ts";
 import { compareHistories, describeHistory } from "./history.ts";
 import { newLeadership, newProgress } from "./leadership.ts";
 import type { AckEpoch, Envelope, Notification } from "./messages.ts";
-import { forgetLife } from "./peer-health.ts";
+import { onPeerRestarted } from "./peer-health.ts";
 import type { Progress } from "./progress.ts";
-import { acceptEpoch, drawTimeout, endLead, hearHost, join, setLeader, stepDown } from "./role.ts";
+import {
+  acceptEpoch,
+  endLeadership,
+  join,
+  recordLeaderContact,
+  resetElectionTimeout,
+  setLeader,
+  stepDown,
+} from "./role.ts";
 import { sendLeaderInfo, sendPing } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";
 import { startSession, startSynchronisation } from "./synchronisation.ts";
@@ -35,21 +43,21 @@ import { startSession, startSynchronisation } from "./synchronisation.ts";
 // The prospective leader's side.
 
 /** Prepares an epoch of its own. `transferred`: at the wish of the leader there is. */
-export function startDiscovery(s: ZabState, epoch: number, transferred: boolean, why: string): void {
-  endLead(s, why);
+export function startDiscovery(s: ZabState, epoch: number, transferred: boolean, reason: string): void {
+  endLeadership(s, reason);
   acceptEpoch(s, epoch, s.id);
   s.role = "candidate";
-  s.host = 0n;
+  s.joinedLeader = 0n;
   s.stream = null;
-  s.earlyAt = null;
+  s.earlyElectionAt = null;
   setLeader(s, 0n);
-  drawTimeout(s);
+  resetElectionTimeout(s);
   const lead = newLeadership(s, transferred);
   s.lead = lead;
   for (const id of allMembers(s.memberships.active)) {
     if (id !== s.id) lead.progress.set(id, newProgress(s, lead, id));
   }
-  s.notice("info", `prepares epoch ${epoch}: ${why}`, { round: s.round });
+  s.notice("info", `prepares epoch ${epoch}: ${reason}`, { round: s.round });
   for (const p of lead.progress.values()) sendLeaderInfo(s, lead, p);
 }
 
@@ -60,7 +68,7 @@ export function countAcceptances(s: ZabState, lead: Leadership): void {
     id === s.id ? (s.writes.durable >= lead.ownWrite ? true : null) : (lead.acceptances.get(id) ?? null);
   const outcome = voteOutcome(s.memberships.active, accepted);
   if (outcome === "lost") {
-    sitOut(s);
+    backOff(s);
     startLooking(s, `epoch ${s.epoch} was refused`);
   } else if (outcome === "won") {
     assert(
@@ -75,14 +83,14 @@ export function onAckEpoch(s: ZabState, from: MemberId, envelope: Envelope, m: A
   const { lead } = s;
   const p = lead?.progress.get(from);
   if (lead === null || p === undefined || m.session !== p.session) return false;
-  p.lastHeard = s.now;
+  p.lastResponseAt = s.now;
   if (p.incarnation !== 0 && p.incarnation !== envelope.incarnation) {
-    forgetLife(s, lead, p);
+    onPeerRestarted(s, lead, p);
     return false;
   }
   p.incarnation = envelope.incarnation;
-  noteTrust(s, lead, p, envelope.untrusted);
-  noteLostData(s, p, m);
+  recordTrust(s, lead, p, envelope.untrusted);
+  detectLostData(s, p, m);
   if (lead.phase === "discovery") return onAcceptance(s, lead, p, m);
   if (p.state === "idle") startSession(s, lead, p, m.history.last);
   return true;
@@ -92,7 +100,7 @@ function onAcceptance(s: ZabState, lead: Leadership, p: Progress, m: AckEpoch): 
   p.hint = m.history.last;
   if (!m.counts || p.untrusted) return true;
   if (compareHistories(m.history, s.history) > 0) {
-    startLooking(s, `${name(p.id)} has a later history: ${describeHistory(m.history)}`);
+    startLooking(s, `${formatId(p.id)} has a later history: ${describeHistory(m.history)}`);
     return true;
   }
   lead.acceptances.set(p.id, true);
@@ -100,22 +108,26 @@ function onAcceptance(s: ZabState, lead: Leadership, p: Progress, m: AckEpoch): 
   return true;
 }
 
-function noteLostData(s: ZabState, p: Progress, { history }: AckEpoch): void {
+function detectLostData(s: ZabState, p: Progress, { history }: AckEpoch): void {
   const { index } = history.last;
   if (p.lostData || p.match > 0 || index >= p.matchBefore) return;
   p.lostData = true;
-  s.notice("warn", `${name(p.id)} came back without entries it had acknowledged: its disk was wiped or rolled back`, {
-    peer: name(p.id),
-    acknowledged: p.matchBefore,
-    lastIndex: index,
-  });
+  s.notice(
+    "warn",
+    `${formatId(p.id)} came back without entries it had acknowledged: its disk was wiped or rolled back`,
+    {
+      peer: formatId(p.id),
+      acknowledged: p.matchBefore,
+      lastIndex: index,
+    },
+  );
 }
 
 /**
  * A notification to a member that leads and hears a quorum, or prepares to lead. It goes on until it fails by itself: who
  * looks is let in, and who has another leader will not help.
  */
-export function onNotificationToLead(
+export function onNotificationAsLeader(
   s: ZabState,
   lead: Leadership,
   from: MemberId,
@@ -123,7 +135,7 @@ export function onNotificationToLead(
   m: Notification,
 ): boolean {
   if (envelope.untrusted) return false;
-  if (!m.settled) return welcome(s, lead, from, envelope, 0);
+  if (!m.settled) return inviteMember(s, lead, from, envelope, 0);
   return m.vote.leader !== s.id && onRefused(s, lead, from);
 }
 
@@ -145,33 +157,33 @@ export function onFollowerInfo(
   const { lead } = s;
   if (lead === null) {
     if (m.refuses || s.leader === 0n || s.leader === from) return false;
-    tellSettled(s, from);
+    sendCurrentLeader(s, from);
     return true;
   }
   if (envelope.epoch > s.epoch) {
     // It has accepted a later epoch: it is led, or stuck ahead alone and needs an epoch above it (etcd's stuck candidate).
     if (!isMember(s.memberships.active, from)) return false;
-    const why = `${name(from)} has accepted epoch ${envelope.epoch}`;
+    const reason = `${formatId(from)} has accepted epoch ${envelope.epoch}`;
     // Not one that was handing over: it is the epoch it wished for, and to look now would undo it.
-    if (mayStand(s) && lead.transfer === null) startLooking(s, why);
-    else stepDown(s, why);
+    if (canCampaign(s) && lead.transfer === null) startLooking(s, reason);
+    else stepDown(s, reason);
     return true;
   }
   if (m.refuses) return onRefused(s, lead, from);
-  return welcome(s, lead, from, envelope, m.session);
+  return inviteMember(s, lead, from, envelope, m.session);
 }
 
 /**
  * A late member: lets it in, or brings one that had only looked away back to its stream. That it asks shows nothing of
  * whether it hears this member, so it does not count as heard.
  */
-function welcome(s: ZabState, lead: Leadership, from: MemberId, envelope: Envelope, session: number): boolean {
+function inviteMember(s: ZabState, lead: Leadership, from: MemberId, envelope: Envelope, session: number): boolean {
   const p = lead.progress.get(from);
   if (p === undefined) return false;
   if (p.state === "idle") sendLeaderInfo(s, lead, p);
-  else if (envelope.incarnation !== p.incarnation && session === p.session) forgetLife(s, lead, p);
+  else if (envelope.incarnation !== p.incarnation && session === p.session) onPeerRestarted(s, lead, p);
   // Of another life, perhaps: it sees in the ping that it is not the one meant, and says so.
-  else sendPing(s, lead, p, { answer: true, expect: 0 });
+  else sendPing(s, lead, p, { wantsResponse: true, expectedCount: 0 });
   return true;
 }
 
@@ -184,28 +196,28 @@ export function onLeaderInfo(
   { epoch, leads }: Envelope,
   m: { readonly session: number; readonly transfer: boolean },
 ): boolean {
-  const joined = s.lead === null && s.host === from && s.epoch === epoch;
-  if (!joined && !mayJoin(s, from, epoch, leads, m.transfer)) return refuseEpoch(s, from, epoch);
-  if (!joined) join(s, from, `${name(from)} ${leads ? "leads" : "prepares"} epoch ${epoch}`);
+  const joined = s.lead === null && s.joinedLeader === from && s.epoch === epoch;
+  if (!joined && !canJoin(s, from, epoch, leads, m.transfer)) return refuseEpoch(s, from, epoch);
+  if (!joined) join(s, from, `${formatId(from)} ${leads ? "leads" : "prepares"} epoch ${epoch}`);
   if (epoch > s.epoch) acceptEpoch(s, epoch, leads ? 0n : from);
-  hearHost(s, leads);
+  recordLeaderContact(s, leads);
   const counts = !leads && s.acceptedFrom === from;
   s.send(from, { type: "ackEpoch", session: m.session, history: s.history, counts }, s.barrier);
   return true;
 }
 
 /** Whether this member may take part in an epoch with this leader. */
-function mayJoin(s: ZabState, from: MemberId, epoch: number, leads: boolean, transfer: boolean): boolean {
+function canJoin(s: ZabState, from: MemberId, epoch: number, leads: boolean, transfer: boolean): boolean {
   if (epoch < s.epoch) return false;
   // An established leader is the only one of its epoch, whatever this member had accepted from a rival.
   if (leads) return epoch > s.epoch || (s.lead === null && s.leader === 0n) || s.role === "candidate";
-  if (epoch === s.epoch) return s.acceptedFrom === from && s.host === 0n && s.lead === null;
+  if (epoch === s.epoch) return s.acceptedFrom === from && s.joinedLeader === 0n && s.lead === null;
   // The leader itself wishes a transfer: nobody is bound to it, nor by a promise to it.
-  return !s.untrusted && (transfer || !isBound(s, from));
+  return !s.untrusted && (transfer || !isBoundToLeader(s, from));
 }
 
 function refuseEpoch(s: ZabState, from: MemberId, epoch: number): boolean {
-  if (epoch > s.epoch) tellSettled(s, from);
+  if (epoch > s.epoch) sendCurrentLeader(s, from);
   else s.send(from, { type: "followerInfo", session: 0, refuses: true });
   return true;
 }

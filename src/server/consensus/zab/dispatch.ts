@@ -4,11 +4,11 @@ import type { MemberId } from "../../../environment.ts";
 import { unreachable } from "../../../errors.ts";
 import { DecodeError } from "../bytes.ts";
 import { dropMessage } from "../common/dropped-messages.ts";
-import { hearsQuorum } from "../common/peer-health.ts";
+import { isQuorumActive } from "../common/peer-health.ts";
 import { onReadRequest, onReadResponse } from "../common/reads.ts";
 import { isMember } from "../membership.ts";
 import { onAck, onPropose } from "./broadcast.ts";
-import { onAckEpoch, onFollowerInfo, onLeaderInfo, onNotificationToLead } from "./discovery.ts";
+import { onAckEpoch, onFollowerInfo, onLeaderInfo, onNotificationAsLeader } from "./discovery.ts";
 import { onNotification } from "./election.ts";
 import { onPing, onPong } from "./heartbeat.ts";
 import { decodeMessage, type Envelope, type Message } from "./messages.ts";
@@ -29,14 +29,14 @@ export function onMessage(s: ZabState, from: MemberId, bytes: Uint8Array): void 
     s.dropped++;
     return;
   }
-  notePeer(s, from, envelope);
+  recordPeerStatus(s, from, envelope);
   if (!dispatch(s, from, envelope, message)) s.dropped++;
 }
 
-function notePeer(s: ZabState, from: MemberId, envelope: Envelope): void {
+function recordPeerStatus(s: ZabState, from: MemberId, envelope: Envelope): void {
   const { priority } = envelope;
   if (s.priorities.get(from) !== priority && isMember(s.memberships.active, from)) s.priorities.set(from, priority);
-  if (s.lost.size > 0) s.lost.delete(from);
+  if (s.disconnected.size > 0) s.disconnected.delete(from);
   const p = s.lead?.progress.get(from);
   if (p !== undefined) p.stalled = envelope.stalled;
 }
@@ -54,8 +54,8 @@ function dispatch(s: ZabState, from: MemberId, envelope: Envelope, m: Message): 
     case "leaderInfo":
       return onLeaderInfo(s, from, envelope, m);
     case "notification":
-      if (s.lead !== null && (s.role === "candidate" || hearsQuorum(s, s.lead))) {
-        return onNotificationToLead(s, s.lead, from, envelope, m);
+      if (s.lead !== null && (s.role === "candidate" || isQuorumActive(s, s.lead))) {
+        return onNotificationAsLeader(s, s.lead, from, envelope, m);
       }
       return onNotification(s, from, envelope, m);
     case "followerInfo":

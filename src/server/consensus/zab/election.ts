@@ -14,22 +14,22 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "../common/format-id.ts";
-import { hearsQuorum } from "../common/peer-health.ts";
+import { formatId } from "../common/format-id.ts";
+import { isQuorumActive } from "../common/peer-health.ts";
 import { allVoters, hasQuorum } from "../membership.ts";
 import { compareHistories } from "./history.ts";
 import type { Envelope, Notification, Vote } from "./messages.ts";
-import { drawTimeout, endLead, setLeader } from "./role.ts";
+import { endLeadership, resetElectionTimeout, setLeader } from "./role.ts";
 import type { ZabState } from "./state.ts";
 
 /** Whether this member could be leader: it votes, and its disk can be relied on. */
-export function mayStand(s: ZabState): boolean {
-  return s.memberships.mayStand(s.id, s.commit) && !s.untrusted && !s.diskStalled;
+export function canCampaign(s: ZabState): boolean {
+  return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && !s.diskStalled;
 }
 
 /** Whether this member has a say in who leads. A stalled disk can't lead, but can still vote. */
-function mayLook(s: ZabState): boolean {
-  return s.memberships.mayStand(s.id, s.commit) && !s.untrusted && s.now >= s.promiseUntil;
+function canVote(s: ZabState): boolean {
+  return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && s.now >= s.promiseUntil;
 }
 
 /**
@@ -39,54 +39,54 @@ function mayLook(s: ZabState): boolean {
  * process, so that a killed leader is replaced at once; one broken link deposes nobody, because the others, whose links
  * are whole, still refuse. The promise behind lease reads (../common/reads.ts) is kept to its end, whatever became of the link.
  */
-export function isBound(s: ZabState, asker: MemberId): boolean {
-  if (s.now < s.promiseUntil && asker !== s.promisee) return true;
-  if (s.lead !== null) return s.role === "leader" && hearsQuorum(s, s.lead);
+export function isBoundToLeader(s: ZabState, candidate: MemberId): boolean {
+  if (s.now < s.promiseUntil && candidate !== s.promisee) return true;
+  if (s.lead !== null) return s.role === "leader" && isQuorumActive(s, s.lead);
   // Its own host asks: it has given up.
-  if (s.role !== "follower" || s.host === 0n || s.host === asker) return false;
-  return !s.hostLost && s.now < s.contact + s.options.electionTimeoutMs;
+  if (s.role !== "follower" || s.joinedLeader === 0n || s.joinedLeader === candidate) return false;
+  return !s.leaderLinkLost && s.now < s.lastLeaderContact + s.options.electionTimeoutMs;
 }
 
 /** Looks at the clock; on everybody who prepares no epoch. */
 export function tickElection(s: ZabState): void {
   const looking = s.role === "preCandidate";
-  const early = s.earlyAt !== null && s.now >= s.earlyAt && !looking;
+  const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !looking;
   if (early || s.now >= s.deadline) {
-    if (mayLook(s)) {
+    if (canVote(s)) {
       if (looking) endRound(s);
       return startLooking(s, looking ? "the last election timed out" : "no contact with a leader");
     }
     if (looking) s.role = "follower";
-    s.earlyAt = early && s.promiseUntil > s.now ? s.promiseUntil : null;
+    s.earlyElectionAt = early && s.promiseUntil > s.now ? s.promiseUntil : null;
     s.deadline = Math.max(s.now + s.timeoutMs, s.promiseUntil);
   } else if (looking && s.now >= s.nextNotification) {
-    tellVote(s);
+    broadcastVote(s);
   }
 }
 
 /** The link to the host broke: looks for another at once, or as soon as a promise to it is over. */
-export function onHostLost(s: ZabState): void {
-  s.hostLost = true;
-  if (mayLook(s)) return startLooking(s, `the link to ${name(s.host)} broke`);
-  if (s.now < s.promiseUntil) s.earlyAt ??= s.promiseUntil;
+export function onLeaderLinkLost(s: ZabState): void {
+  s.leaderLinkLost = true;
+  if (canVote(s)) return startLooking(s, `the link to ${formatId(s.joinedLeader)} broke`);
+  if (s.now < s.promiseUntil) s.earlyElectionAt ??= s.promiseUntil;
 }
 
 /** A peer's link is back. A group that starts need not wait for a timeout; a leader that exists is heard before. */
 export function onVoterLinkUp(s: ZabState, peer: MemberId): void {
-  if (s.role === "preCandidate") tellVoteTo(s, peer);
-  else if (s.leader === 0n && s.lead === null) s.earlyAt ??= s.now + s.options.heartbeatIntervalMs;
+  if (s.role === "preCandidate") sendVote(s, peer);
+  else if (s.leader === 0n && s.lead === null) s.earlyElectionAt ??= s.now + s.options.heartbeatIntervalMs;
 }
 
 /** Begins a round of votes, with one for itself. */
-export function startLooking(s: ZabState, why: string, round = 0): void {
-  endLead(s, why);
+export function startLooking(s: ZabState, reason: string, round = 0): void {
+  endLeadership(s, reason);
   s.role = "preCandidate";
   // It must forget the leader: members that all believe in a dead one would refuse each other for ever (etcd#8334).
   setLeader(s, 0n);
-  s.earlyAt = null;
+  s.earlyElectionAt = null;
   enterRound(s, Math.max(s.round + 1, round));
-  s.notice("debug", `starting an election: ${why}`, { round: s.round });
-  tellVote(s);
+  s.notice("debug", `starting an election: ${reason}`, { round: s.round });
+  broadcastVote(s);
 }
 
 /**
@@ -94,12 +94,12 @@ export function startLooking(s: ZabState, why: string, round = 0): void {
  * those from leading who can.
  */
 function endRound(s: ZabState): void {
-  const begun = s.deadline - s.timeoutMs;
-  if (s.now >= begun + s.options.electionTimeoutMs / 2) s.isCutOff = !hearsVoters(s);
+  const startedAt = s.deadline - s.timeoutMs;
+  if (s.now >= startedAt + s.options.electionTimeoutMs / 2) s.isCutOff = !hasVotesFromQuorum(s);
 }
 
 /** Whether a quorum looks in this round, as far as is heard. */
-function hearsVoters(s: ZabState): boolean {
+function hasVotesFromQuorum(s: ZabState): boolean {
   return hasQuorum(s.memberships.active, (id) => id === s.id || s.ballots.has(id));
 }
 
@@ -108,25 +108,25 @@ function enterRound(s: ZabState, round: number): void {
   s.round = Math.min(round, Number.MAX_SAFE_INTEGER);
   s.ballots.clear();
   s.vote = ownVote(s);
-  drawTimeout(s);
+  resetElectionTimeout(s);
 }
 
 /** For itself, if it could lead; else for nobody. */
 function ownVote(s: ZabState): Vote {
-  const stands = mayStand(s) && !s.isCutOff && s.now >= s.sitsOutUntil;
-  return { leader: stands ? s.id : 0n, history: s.history, priority: s.options.priority };
+  const eligible = canCampaign(s) && !s.isCutOff && s.now >= s.backoffUntil;
+  return { leader: eligible ? s.id : 0n, history: s.history, priority: s.options.priority };
 }
 
 /** Also to the one it is for, whom this member's own membership may not know: it is the one that counts. */
-function tellVote(s: ZabState): void {
+function broadcastVote(s: ZabState): void {
   s.nextNotification = s.now + s.options.heartbeatIntervalMs;
   const voters = allVoters(s.memberships.active);
-  for (const id of voters) if (id !== s.id) tellVoteTo(s, id);
+  for (const id of voters) if (id !== s.id) sendVote(s, id);
   const { leader } = s.vote;
-  if (leader !== 0n && leader !== s.id && !voters.includes(leader)) tellVoteTo(s, leader);
+  if (leader !== 0n && leader !== s.id && !voters.includes(leader)) sendVote(s, leader);
 }
 
-function tellVoteTo(s: ZabState, to: MemberId): void {
+function sendVote(s: ZabState, to: MemberId): void {
   s.send(to, { type: "notification", round: s.round, vote: s.vote, settled: false });
 }
 
@@ -134,15 +134,15 @@ function tellVoteTo(s: ZabState, to: MemberId): void {
  * It prepared an epoch, and too few answered. The vote would fall on it again, because its history is the best; but
  * perhaps it is only heard, or only hears. So it gives the others a chance for a while, longer each time.
  */
-export function sitOut(s: ZabState): void {
+export function backOff(s: ZabState): void {
   const { electionTimeoutMs } = s.options;
-  s.sitsOutUntil = s.now + s.random.between(0.5, 1) * electionTimeoutMs * 2 ** Math.min(s.failures, 3);
+  s.backoffUntil = s.now + s.random.between(0.5, 1) * electionTimeoutMs * 2 ** Math.min(s.failures, 3);
   s.failures++;
 }
 
 /** "I look for nobody: I am with this one." Nothing, where the leader is not known (after a restart with a promise). */
-export function tellSettled(s: ZabState, to: MemberId): void {
-  const leader = s.lead !== null ? s.id : s.host;
+export function sendCurrentLeader(s: ZabState, to: MemberId): void {
+  const leader = s.lead !== null ? s.id : s.joinedLeader;
   if (leader === 0n) return;
   const vote = { leader, history: s.history, priority: s.priorities.get(leader) ?? 0 };
   s.send(to, { type: "notification", round: s.round, vote, settled: true });
@@ -152,27 +152,27 @@ export function tellSettled(s: ZabState, to: MemberId): void {
 export function onNotification(s: ZabState, from: MemberId, envelope: Envelope, m: Notification): boolean {
   if (envelope.untrusted) return false;
   if (m.settled) return onSettled(s, from, m.vote.leader);
-  if (isBound(s, from)) {
-    tellSettled(s, from);
+  if (isBoundToLeader(s, from)) {
+    sendCurrentLeader(s, from);
     return true;
   }
   // From before it led this epoch.
-  if (from === s.host && envelope.epoch < s.epoch) return false;
+  if (from === s.joinedLeader && envelope.epoch < s.epoch) return false;
   if (s.untrusted || s.now < s.promiseUntil) return false;
-  if (!mayLook(s)) {
+  if (!canVote(s)) {
     // No voter by its own membership, which may be the stale one: it says whom it would help.
-    if (!isEnough(s, m.vote)) return false;
+    if (!isUpToDate(s, m.vote)) return false;
     s.send(from, { type: "notification", round: m.round, vote: m.vote, settled: false });
     return true;
   }
-  if (s.role !== "preCandidate") startLooking(s, `${name(from)} started an election`, m.round);
-  return weigh(s, from, envelope, m);
+  if (s.role !== "preCandidate") startLooking(s, `${formatId(from)} started an election`, m.round);
+  return processVote(s, from, envelope, m);
 }
 
 /** Somebody else looks in this round, or another. */
-function weigh(s: ZabState, from: MemberId, envelope: Envelope, m: Notification): boolean {
+function processVote(s: ZabState, from: MemberId, envelope: Envelope, m: Notification): boolean {
   if (m.round < s.round) {
-    tellVoteTo(s, from);
+    sendVote(s, from);
     return false;
   }
   const before = s.vote;
@@ -180,27 +180,27 @@ function weigh(s: ZabState, from: MemberId, envelope: Envelope, m: Notification)
     endRound(s);
     enterRound(s, m.round);
   }
-  if (mayAdopt(s, m.vote) && compareVotes(m.vote, s.vote) > 0) s.vote = m.vote;
+  if (canAdoptVote(s, m.vote) && compareVotes(m.vote, s.vote) > 0) s.vote = m.vote;
   const known = s.ballots.get(from);
   if (known === undefined || compareVotes(m.vote, known.vote) >= 0) {
     s.ballots.set(from, { vote: m.vote, acceptedEpoch: envelope.epoch });
   }
-  if (s.isCutOff && hearsVoters(s)) {
+  if (s.isCutOff && hasVotesFromQuorum(s)) {
     s.isCutOff = false;
     if (compareVotes(ownVote(s), s.vote) > 0) s.vote = ownVote(s);
   }
-  if (s.vote !== before) tellVote(s);
-  else if (compareVotes(s.vote, m.vote) > 0) tellVoteTo(s, from);
+  if (s.vote !== before) broadcastVote(s);
+  else if (compareVotes(s.vote, m.vote) > 0) sendVote(s, from);
   return true;
 }
 
 /** A vote for somebody whose link is broken would only be found wanting later. */
-function mayAdopt(s: ZabState, vote: Vote): boolean {
-  return vote.leader !== 0n && vote.leader !== s.id && !s.lost.has(vote.leader) && isEnough(s, vote);
+function canAdoptVote(s: ZabState, vote: Vote): boolean {
+  return vote.leader !== 0n && vote.leader !== s.id && !s.disconnected.has(vote.leader) && isUpToDate(s, vote);
 }
 
 /** Whether the one that is voted for knows as much as this member: otherwise it would have to give up in discovery. */
-function isEnough(s: ZabState, vote: Vote): boolean {
+function isUpToDate(s: ZabState, vote: Vote): boolean {
   return compareHistories(vote.history, s.history) >= 0;
 }
 
@@ -227,8 +227,8 @@ function onSettled(s: ZabState, from: MemberId, leader: MemberId): boolean {
   if (s.lead !== null || s.leader !== 0n) return false;
   s.ballots.delete(from);
   // Asks to be let in, once for all who say so.
-  if (leader !== s.id && leader !== s.host && s.now >= s.nextKnock && !s.lost.has(leader)) {
-    s.nextKnock = s.now + s.options.heartbeatIntervalMs / 2;
+  if (leader !== s.id && leader !== s.joinedLeader && s.now >= s.nextJoinRequestAt && !s.disconnected.has(leader)) {
+    s.nextJoinRequestAt = s.now + s.options.heartbeatIntervalMs / 2;
     s.send(leader, { type: "followerInfo", session: 0, refuses: false });
   }
   return true;

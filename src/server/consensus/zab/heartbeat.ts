@@ -7,14 +7,14 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { advanceCommit } from "../common/log-updates.ts";
 import { confirmReads } from "../common/reads.ts";
-import { answerExpectation } from "./broadcast.ts";
+import { resendAckOrResync } from "./broadcast.ts";
 import { onForeignEpoch } from "./discovery.ts";
 import type { Envelope, Ping, Pong } from "./messages.ts";
-import { admit } from "./peer-health.ts";
-import { hearHost } from "./role.ts";
+import { checkIncarnation } from "./peer-health.ts";
+import { recordLeaderContact } from "./role.ts";
 import type { ZabState } from "./state.ts";
 
 // The leader's side.
@@ -23,7 +23,7 @@ export function onPong(s: ZabState, from: MemberId, envelope: Envelope, m: Pong)
   const { lead } = s;
   const p = lead?.progress.get(from);
   if (lead === null || p === undefined || m.round > lead.heartbeatRound || m.sentAt > s.now) return false;
-  if (!admit(s, lead, p, envelope, m.session)) return true;
+  if (!checkIncarnation(s, lead, p, envelope, m.session)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.round);
   // The drift allowed for is that of this member's own election timeout: of a longer promise no more counts.
   const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
@@ -36,10 +36,10 @@ export function onPong(s: ZabState, from: MemberId, envelope: Envelope, m: Pong)
 
 export function onPing(s: ZabState, from: MemberId, envelope: Envelope, m: Ping): boolean {
   const { epoch, leads } = envelope;
-  if (epoch !== s.epoch || from !== s.host || s.lead !== null || m.toIncarnation !== s.incarnation) {
+  if (epoch !== s.epoch || from !== s.joinedLeader || s.lead !== null || m.toIncarnation !== s.incarnation) {
     return onForeignEpoch(s, from, envelope, m.session);
   }
-  hearHost(s, leads);
+  recordLeaderContact(s, leads);
   // The epoch makes sure that this log holds the leader's entry there: a peer that lost data may hold another.
   if (m.commitIndex > s.commit && s.currentEpoch === s.epoch && s.log.epochAt(m.commitIndex) === m.commitEpoch) {
     advanceCommit(s, m.commitIndex);
@@ -47,10 +47,10 @@ export function onPing(s: ZabState, from: MemberId, envelope: Envelope, m: Ping)
   if (m.trusted && s.untrusted) {
     s.untrusted = false;
     s.saveState();
-    s.notice("info", `${name(from)} has brought this member up to date: it can vote again`, {});
+    s.notice("info", `${formatId(from)} has brought this member up to date: it can vote again`, {});
   }
-  if (m.expect > 0) answerExpectation(s, from, m.session, m.expect);
-  if (!m.answer) return true;
+  if (m.expectedCount > 0) resendAckOrResync(s, from, m.session, m.expectedCount);
+  if (!m.wantsResponse) return true;
   const promiseMs = leads ? s.givenPromiseMs : 0;
   if (promiseMs > 0) {
     s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);

@@ -6,7 +6,7 @@
  * accepted the epoch from its receiver, a prospective leader's leaderInfo that it accepted its own.
  */
 import { DecodeError } from "../bytes.ts";
-import type { EnginePeek, PeekedMessage, PeekedState } from "../inspect.ts";
+import type { EngineInspector, InspectedMessage, InspectedState } from "../inspect.ts";
 import { decodeHardState } from "./hard-state.ts";
 import { headerSize, type Message, typeNumbers } from "./messages.ts";
 
@@ -38,7 +38,7 @@ function u53(bytes: Uint8Array, at: number): number {
   return u32(bytes, at) + u32(bytes, at + 4) * 4294967296;
 }
 
-function peekMessage(bytes: Uint8Array): PeekedMessage | null {
+function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const layout = layouts[bytes[1] ?? 0];
   if (layout === undefined || bytes.length < layout.size) return null;
   const { type } = layout;
@@ -46,26 +46,26 @@ function peekMessage(bytes: Uint8Array): PeekedMessage | null {
   const leads = ((bytes[3] as number) & 4) !== 0;
   const epoch = u53(bytes, 12);
   const body = headerSize;
-  const said = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
+  const fields = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
   switch (type) {
     case "leaderInfo":
-      return leads ? said : { ...said, vote: "sender" };
+      return leads ? fields : { ...fields, vote: "sender" };
     case "ackEpoch": {
       const vote = flag ? "receiver" : null;
-      return { ...said, vote, holdsEpoch: u53(bytes, body + 12), holds: u53(bytes, body + 20) };
+      return { ...fields, vote, holdsEpoch: u53(bytes, body + 12), holds: u53(bytes, body + 20) };
     }
     case "propose":
-      return { ...said, lastEntry: u53(bytes, body + 16) + u32(bytes, body + 40) };
+      return { ...fields, lastEntry: u53(bytes, body + 16) + u32(bytes, body + 40) };
     case "ack":
-      return flag ? { ...said, holds: u53(bytes, body + 4) } : said;
+      return flag ? { ...fields, holds: u53(bytes, body + 4) } : fields;
     case "pong":
-      return { ...said, promiseMs: u32(bytes, body + 20) };
+      return { ...fields, promiseMs: u32(bytes, body + 20) };
     default:
-      return said;
+      return fields;
   }
 }
 
-function peekState(bytes: Uint8Array): PeekedState | null {
+function inspectState(bytes: Uint8Array): InspectedState | null {
   try {
     const { acceptedEpoch, acceptedFrom, promiseMs } = decodeHardState(bytes);
     return { epoch: acceptedEpoch, vote: acceptedFrom, promiseMs };
@@ -75,4 +75,4 @@ function peekState(bytes: Uint8Array): PeekedState | null {
   }
 }
 
-export const zabPeek: EnginePeek = { message: peekMessage, state: peekState };
+export const zabInspector: EngineInspector = { message: inspectMessage, state: inspectState };

@@ -1,15 +1,15 @@
 /** The invariants that Zab adds to those of ../common/invariants.ts. */
 
 import type { MemberId } from "../../../environment.ts";
-import { BaseBefore, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
+import { BasePreviousState, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
 import type { ZabState } from "./state.ts";
 
-export class Before extends BaseBefore {
+export class PreviousState extends BasePreviousState {
   acceptedFrom: MemberId = 0n;
   currentEpoch = 0;
 
-  override remember(s: ZabState): void {
-    super.remember(s);
+  override capture(s: ZabState): void {
+    super.capture(s);
     this.acceptedFrom = s.acceptedFrom;
     this.currentEpoch = s.currentEpoch;
   }
@@ -21,7 +21,7 @@ export function checkBasic(s: ZabState): void {
   must(s.currentEpoch <= s.epoch, "the current epoch is above the accepted one", s);
   must((leads || s.role === "candidate") === (lead !== null), "leading without a leadership, or the reverse", s);
   checkCommon(s);
-  must(s.leader === 0n || leads || s.leader === s.host, "follows a leader that it has not joined", s);
+  must(s.leader === 0n || leads || s.leader === s.joinedLeader, "follows a leader that it has not joined", s);
   must(s.leader === 0n || s.role === "follower" || leads, "has a leader and looks for another", s);
   if (lead === null) return;
   must(s.acceptedFrom === s.id, "prepares or leads an epoch that it accepted from another", s);
@@ -36,7 +36,7 @@ export function checkBasic(s: ZabState): void {
   }
 }
 
-export function checkChange(before: Before, s: ZabState): void {
+export function checkChange(before: PreviousState, s: ZabState): void {
   checkCommonChange(before, s);
   must(s.currentEpoch >= before.currentEpoch, "the current epoch went back", s);
   if (s.epoch !== before.epoch) return;

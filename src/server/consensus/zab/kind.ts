@@ -2,7 +2,7 @@
 import type { EngineKind } from "../engine-kind.ts";
 import { acceptedEpochs } from "./accepted-epochs.ts";
 import { genesis } from "./genesis.ts";
-import { zabPeek } from "./inspect.ts";
+import { zabInspector } from "./inspect.ts";
 import { defaultLimits, type ZabLimits } from "./state.ts";
 import { Zab } from "./zab.ts";
 
@@ -12,7 +12,7 @@ export function zabWith(limits: ZabLimits): EngineKind {
     name: "zab",
     create: (options, start, now) => new Zab(options, start, now, limits),
     genesis,
-    peek: zabPeek,
+    inspector: zabInspector,
     acceptedEpochs,
   };
 }

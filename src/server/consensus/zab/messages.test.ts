@@ -62,8 +62,8 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     sentAt: time,
     commitIndex: nat,
     commitEpoch: nat,
-    expect: nat,
-    answer: fc.boolean(),
+    expectedCount: nat,
+    wantsResponse: fc.boolean(),
     trusted: fc.boolean(),
   }),
   plain({ type: fc.constant("pong" as const), session: u32, round: nat, sentAt: time, promiseMs: u32 }),
@@ -72,7 +72,14 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   plain({ type: fc.constant("readResponse" as const), token: nat, index: nat, ok: fc.boolean() }),
 );
 
-const some: Envelope = { epoch: 9, incarnation: 1, priority: 0, untrusted: false, stalled: false, leads: true };
+const sampleEnvelope: Envelope = {
+  epoch: 9,
+  incarnation: 1,
+  priority: 0,
+  untrusted: false,
+  stalled: false,
+  leads: true,
+};
 const stream = { session: 1, toIncarnation: 2, counter: 3, commit: 0, newLeader: false } as const;
 
 /** fast-check's records have no prototype, decoded objects do. */
@@ -91,7 +98,13 @@ describe("messages", () => {
 
   it("carry entries' data without copying it", () => {
     const entry = command(2, 2, "as it is");
-    const pieces = encodeMessage(some, { type: "propose", ...stream, prevIndex: 1, prevEpoch: 1, entries: [entry] });
+    const pieces = encodeMessage(sampleEnvelope, {
+      type: "propose",
+      ...stream,
+      prevIndex: 1,
+      prevEpoch: 1,
+      entries: [entry],
+    });
     assert.equal(pieces[1], entry.data);
   });
 
@@ -113,9 +126,9 @@ describe("messages", () => {
         const bytes = joined(encodeMessage(head, body));
         assert.throws(() => decodeMessage(bytes.subarray(0, at % bytes.length)), DecodeError);
         assert.throws(() => decodeMessage(new Uint8Array([...bytes, 0])), DecodeError);
-        const bent = Uint8Array.from(bytes, (byte, i) => (i === at % bytes.length ? value : byte));
+        const corrupted = Uint8Array.from(bytes, (byte, i) => (i === at % bytes.length ? value : byte));
         try {
-          decodeMessage(bent);
+          decodeMessage(corrupted);
         } catch (error) {
           assert.ok(error instanceof DecodeError, String(error));
         }
@@ -126,7 +139,7 @@ describe("messages", () => {
   it("are refused where a sound engine would not have sent them", () => {
     const base = { type: "propose", ...stream, prevIndex: 1, prevEpoch: 3 } as const;
     const refused = (entries: readonly Entry[], pattern: RegExp, head: Partial<Envelope> = {}): void => {
-      const bytes = joined(encodeMessage({ ...some, ...head }, { ...base, entries }));
+      const bytes = joined(encodeMessage({ ...sampleEnvelope, ...head }, { ...base, entries }));
       assert.throws(() => decodeMessage(bytes), pattern);
     };
     refused([command(2, 2)], /an entry of epoch 2 after 3/);
@@ -137,9 +150,12 @@ describe("messages", () => {
     refused([], /epoch 9007199254740991 is out of range/, { epoch: Number.MAX_SAFE_INTEGER });
     refused([{ ...command(3, 2), kind: EntryKind.membership }], /./);
     const membership = encodeMembershipEntry({ membership: createMembership([1n]), context: new Uint8Array(0) });
-    const good = encodeMessage(some, { ...base, entries: [{ epoch: 3, index: 2, kind: 2, data: membership }] });
+    const good = encodeMessage(sampleEnvelope, {
+      ...base,
+      entries: [{ epoch: 3, index: 2, kind: 2, data: membership }],
+    });
     assert.equal(decodeMessage(joined(good)).message.type, "propose");
-    const pong = joined(encodeMessage(some, { type: "pong", session: 1, round: 1, sentAt: 0, promiseMs: 0 }));
+    const pong = joined(encodeMessage(sampleEnvelope, { type: "pong", session: 1, round: 1, sentAt: 0, promiseMs: 0 }));
     pong[2] = 1;
     assert.throws(() => decodeMessage(pong), /unknown flags 1/);
     pong[1] = 77;

@@ -109,8 +109,8 @@ export interface Ping {
   readonly commitIndex: number;
   readonly commitEpoch: number;
   /** So many messages of the session went out a while ago and are not all acknowledged; 0: nothing is missing. */
-  readonly expect: number;
-  readonly answer: boolean;
+  readonly expectedCount: number;
+  readonly wantsResponse: boolean;
   /** The receiver, in the incarnation named, has again everything it ever acknowledged. */
   readonly trusted: boolean;
 }
@@ -139,7 +139,7 @@ export type Message =
 
 const version = 1;
 /** No group gets here by holding elections; leaves room to go on counting. */
-const largestEpoch = 2 ** 52;
+const maxEpoch = 2 ** 52;
 export const headerSize = 20;
 
 export const typeNumbers: { readonly [T in Message["type"]]: number } = {
@@ -165,7 +165,7 @@ const knownFlags: { readonly [number: number]: number } = {
   [typeNumbers.readRequest]: 0,
 };
 
-function start(envelope: Envelope, type: Message["type"], flags: number, bodySize: number): ByteWriter {
+function writeHeader(envelope: Envelope, type: Message["type"], flags: number, bodySize: number): ByteWriter {
   const writer = new ByteWriter(headerSize + bodySize);
   writer.u8(version);
   writer.u8(typeNumbers[type]);
@@ -184,7 +184,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     case "propose":
       return encodePropose(envelope, message);
     case "notification": {
-      const writer = start(envelope, type, message.settled ? 1 : 0, 44);
+      const writer = writeHeader(envelope, type, message.settled ? 1 : 0, 44);
       writer.u53(message.round);
       writer.memberId(message.vote.leader);
       writer.i32(message.vote.priority);
@@ -194,36 +194,36 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     case "followerInfo":
     case "leaderInfo": {
       const flag = type === "followerInfo" ? message.refuses : message.transfer;
-      const writer = start(envelope, type, flag ? 1 : 0, 4);
+      const writer = writeHeader(envelope, type, flag ? 1 : 0, 4);
       writer.u32(message.session);
       return [writer.finish()];
     }
     case "ackEpoch": {
-      const writer = start(envelope, type, message.counts ? 1 : 0, 28);
+      const writer = writeHeader(envelope, type, message.counts ? 1 : 0, 28);
       writer.u32(message.session);
       writeHistory(writer, message.history);
       return [writer.finish()];
     }
     case "ack": {
-      const writer = start(envelope, type, (message.ok ? 1 : 0) | (message.adopted ? 2 : 0), 20);
+      const writer = writeHeader(envelope, type, (message.ok ? 1 : 0) | (message.adopted ? 2 : 0), 20);
       writer.u32(message.session);
       writer.u53(message.position.index);
       writer.u53(message.position.epoch);
       return [writer.finish()];
     }
     case "ping": {
-      const writer = start(envelope, type, (message.answer ? 1 : 0) | (message.trusted ? 2 : 0), 48);
+      const writer = writeHeader(envelope, type, (message.wantsResponse ? 1 : 0) | (message.trusted ? 2 : 0), 48);
       writer.u32(message.session);
       writer.u32(message.toIncarnation);
       writer.u53(message.round);
       writer.f64(message.sentAt);
       writer.u53(message.commitIndex);
       writer.u53(message.commitEpoch);
-      writer.u53(message.expect);
+      writer.u53(message.expectedCount);
       return [writer.finish()];
     }
     case "pong": {
-      const writer = start(envelope, type, 0, 24);
+      const writer = writeHeader(envelope, type, 0, 24);
       writer.u32(message.session);
       writer.u53(message.round);
       writer.f64(message.sentAt);
@@ -231,14 +231,14 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       return [writer.finish()];
     }
     case "handOver":
-      return [start(envelope, type, 0, 0).finish()];
+      return [writeHeader(envelope, type, 0, 0).finish()];
     case "readRequest": {
-      const writer = start(envelope, type, 0, 8);
+      const writer = writeHeader(envelope, type, 0, 8);
       writer.u53(message.token);
       return [writer.finish()];
     }
     case "readResponse": {
-      const writer = start(envelope, type, message.ok ? 1 : 0, 16);
+      const writer = writeHeader(envelope, type, message.ok ? 1 : 0, 16);
       writer.u53(message.token);
       writer.u53(message.index);
       return [writer.finish()];
@@ -255,7 +255,7 @@ function writeHistory(writer: ByteWriter, { epoch, last }: History): void {
 function encodePropose(envelope: Envelope, message: Propose): Uint8Array[] {
   const { entries } = message;
   const size = 44 + entryHeaderSize * entries.length;
-  const writer = start(envelope, message.type, message.newLeader ? 1 : 0, size);
+  const writer = writeHeader(envelope, message.type, message.newLeader ? 1 : 0, size);
   writer.u32(message.session);
   writer.u32(message.toIncarnation);
   writer.u53(message.counter);
@@ -272,20 +272,20 @@ export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope;
   if (found !== version) throw new DecodeError(`message version ${found} is not supported, expected ${version}`);
   const type = reader.u8();
   const flags = reader.u8();
-  const stance = reader.u8();
-  if (stance > 7) throw new DecodeError(`unknown sender flags ${stance}`);
+  const senderFlags = reader.u8();
+  if (senderFlags > 7) throw new DecodeError(`unknown sender flags ${senderFlags}`);
   const priority = reader.i32();
   const incarnation = reader.u32();
   if (incarnation === 0) throw new DecodeError("incarnation 0");
   const epoch = reader.u53();
-  if (epoch > largestEpoch) throw new DecodeError(`epoch ${epoch} is out of range`);
+  if (epoch > maxEpoch) throw new DecodeError(`epoch ${epoch} is out of range`);
   const envelope: Envelope = {
     epoch,
     incarnation,
     priority,
-    untrusted: (stance & 1) !== 0,
-    stalled: (stance & 2) !== 0,
-    leads: (stance & 4) !== 0,
+    untrusted: (senderFlags & 1) !== 0,
+    stalled: (senderFlags & 2) !== 0,
+    leads: (senderFlags & 4) !== 0,
   };
   if (flags > (knownFlags[type] ?? 1)) throw new DecodeError(`unknown flags ${flags}`);
   const message = decodeBody(reader, type, flags, epoch);
@@ -319,7 +319,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, epoch: numb
     case typeNumbers.ping:
       return {
         type: "ping",
-        answer: flag,
+        wantsResponse: flag,
         trusted: (flags & 2) !== 0,
         session: reader.u32(),
         toIncarnation: reader.u32(),
@@ -327,7 +327,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, epoch: numb
         sentAt: reader.f64(),
         commitIndex: reader.u53(),
         commitEpoch: reader.u53(),
-        expect: reader.u53(),
+        expectedCount: reader.u53(),
       };
     case typeNumbers.pong:
       return {

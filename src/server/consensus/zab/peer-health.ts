@@ -1,6 +1,6 @@
 /** Which peers a leader hears, and in which of their lives. */
 
-import { noteRestart, noteTrust } from "../common/peer-health.ts";
+import { recordRestart, recordTrust } from "../common/peer-health.ts";
 import type { Envelope } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { sendLeaderInfo } from "./sending.ts";
@@ -11,20 +11,26 @@ import type { Leadership, ZabState } from "./state.ts";
  * that the peer restarted: nothing its former life said counts any more, and it is asked to acknowledge the epoch anew.
  * Without that echo it is a voice of a former life. False: what was said does not count.
  */
-export function admit(s: ZabState, lead: Leadership, p: Progress, envelope: Envelope, session: number): boolean {
-  p.lastHeard = s.now;
+export function checkIncarnation(
+  s: ZabState,
+  lead: Leadership,
+  p: Progress,
+  envelope: Envelope,
+  session: number,
+): boolean {
+  p.lastResponseAt = s.now;
   if (p.incarnation === 0) return false;
   if (envelope.incarnation !== p.incarnation) {
-    if (session === p.session) forgetLife(s, lead, p);
+    if (session === p.session) onPeerRestarted(s, lead, p);
     return false;
   }
-  noteTrust(s, lead, p, envelope.untrusted);
+  recordTrust(s, lead, p, envelope.untrusted);
   return true;
 }
 
 /** The peer restarted: begins with it from the start. */
-export function forgetLife(s: ZabState, lead: Leadership, p: Progress): void {
-  noteRestart(s, p);
+export function onPeerRestarted(s: ZabState, lead: Leadership, p: Progress): void {
+  recordRestart(s, p);
   lead.acceptances.delete(p.id);
   sendLeaderInfo(s, lead, p);
 }

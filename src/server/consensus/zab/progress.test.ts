@@ -11,32 +11,32 @@ function progress(): Progress {
 describe("a peer's progress", () => {
   it("begins idle, and takes messages only in a session", () => {
     const p = progress();
-    assert.deepEqual([p.state, p.maySend, p.session], ["idle", false, 1]);
+    assert.deepEqual([p.state, p.canSend, p.session], ["idle", false, 1]);
     assert.throws(() => p.sent(1, 0), /outside of a session/);
   });
 
   it("holds a window of messages and bytes open", () => {
     const p = progress();
     p.begin(4, true);
-    assert.deepEqual([p.next, p.maySend], [5, true]);
+    assert.deepEqual([p.next, p.canSend], [5, true]);
     p.sent(6, 10);
     p.sent(7, 10);
-    assert.deepEqual([p.next, p.counter, p.maySend, p.inflightMessages], [8, 2, false, 2]);
+    assert.deepEqual([p.next, p.counter, p.canSend, p.inflightMessages], [8, 2, false, 2]);
     assert.equal(p.acknowledged(6), true);
-    assert.deepEqual([p.match, p.maySend, p.inflightBytes], [6, true, 10]);
+    assert.deepEqual([p.match, p.canSend, p.inflightBytes], [6, true, 10]);
     p.sent(9, 200);
-    assert.equal(p.maySend, false);
+    assert.equal(p.canSend, false);
     assert.equal(p.acknowledged(6), false);
   });
 
   it("asks one question while it is not sure of the base", () => {
     const p = progress();
     p.begin(4, false);
-    assert.deepEqual([p.state, p.maySend], ["probe", true]);
+    assert.deepEqual([p.state, p.canSend], ["probe", true]);
     p.sent(4, 0);
-    assert.equal(p.maySend, false);
+    assert.equal(p.canSend, false);
     p.acknowledged(4);
-    assert.deepEqual([p.state, p.maySend, p.next, p.match], ["replicate", true, 5, 4]);
+    assert.deepEqual([p.state, p.canSend, p.next, p.match], ["replicate", true, 5, 4]);
   });
 
   it("never sends again what was acknowledged in this life, whatever base is named", () => {

@@ -43,7 +43,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
 
   readonly #newSession: () => number;
   /** `counter` at the last timed heartbeat. */
-  #counterBefore = 0;
+  #counterAtHeartbeat = 0;
 
   constructor(id: MemberId, setup: SessionSetup) {
     super(id, setup);
@@ -52,7 +52,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
   }
 
   /** Whether the peer is in a session that messages may be added to. */
-  get streams(): boolean {
+  get isStreaming(): boolean {
     return this.state === "replicate" || this.state === "probe";
   }
 
@@ -60,14 +60,14 @@ export class Progress extends BaseProgress<NumberedInflight> {
     return this.synced;
   }
 
-  get maySend(): boolean {
+  get canSend(): boolean {
     if (this.state === "probe") return this.inflightMessages === 0;
     return this.state === "replicate" && !this.windowFull;
   }
 
   /** A message of the session went out: with entries up to `lastIndex`, or empty behind it. */
   sent(lastIndex: number, bytes: number): void {
-    assert(this.streams, `sent to ${this.id.toString(16)} outside of a session`);
+    assert(this.isStreaming, `sent to ${this.id.toString(16)} outside of a session`);
     this.addInflight({ counter: this.counter, lastIndex, bytes });
     this.counter++;
   }
@@ -82,14 +82,14 @@ export class Progress extends BaseProgress<NumberedInflight> {
    * is not acknowledged yet; 0: nothing is overdue.
    */
   overdue(): number {
-    const before = this.#counterBefore;
-    this.#counterBefore = this.counter;
-    if (!this.streams) return 0;
+    const before = this.#counterAtHeartbeat;
+    this.#counterAtHeartbeat = this.counter;
+    if (!this.isStreaming) return 0;
     const oldest = this.oldestInflight;
-    const waits = oldest !== undefined && oldest.counter < before;
+    const hasUnacknowledged = oldest !== undefined && oldest.counter < before;
     // An acknowledgement of the same index that came before NEWLEADER must not hide that NEWLEADER was lost.
     const unadopted = !this.synced && this.state === "replicate" && this.newLeaderAt === null;
-    return waits || unadopted ? before : 0;
+    return hasUnacknowledged || unadopted ? before : 0;
   }
 
   /** A session that the peer has to acknowledge the epoch for. */
@@ -105,8 +105,8 @@ export class Progress extends BaseProgress<NumberedInflight> {
    * A session's stream begins behind `base`. What was acknowledged before is durable there and need not be sent again.
    * @param sure the peer holds the base.
    */
-  begin(base: number, sure: boolean): void {
-    this.state = sure ? "replicate" : "probe";
+  begin(base: number, certain: boolean): void {
+    this.state = certain ? "replicate" : "probe";
     this.hint = null;
     this.next = Math.max(base, this.match) + 1;
     this.#clear();
@@ -135,7 +135,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
   #clear(): void {
     this.snapshotIndex = 0;
     this.counter = 0;
-    this.#counterBefore = 0;
+    this.#counterAtHeartbeat = 0;
     this.clearWindow();
   }
 }

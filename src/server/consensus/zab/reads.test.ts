@@ -3,66 +3,72 @@ import { describe, it } from "node:test";
 import { maxPeerReads } from "../common/leader-reads.ts";
 import { Cluster } from "../testing/cluster.ts";
 import { zabKind } from "./kind.ts";
-import { ofType, Solo, type SoloEffects } from "./testing/harness.ts";
+import { type HarnessEffects, ofType, ZabHarness } from "./testing/harness.ts";
 
-const read = (solo: Solo, id = 1): SoloEffects => solo.step({ type: "read", id });
-const answer = (solo: Solo, from: bigint, effects: SoloEffects, promiseMs = 0, untrusted = false): SoloEffects => {
-  const [ping] = ofType(effects.sent, "ping").filter(({ to, message }) => to === from && message.answer);
+const read = (harness: ZabHarness, id = 1): HarnessEffects => harness.step({ type: "read", id });
+const pong = (
+  harness: ZabHarness,
+  from: bigint,
+  effects: HarnessEffects,
+  promiseMs = 0,
+  untrusted = false,
+): HarnessEffects => {
+  const [ping] = ofType(effects.sent, "ping").filter(({ to, message }) => to === from && message.wantsResponse);
   assert.ok(ping, "a round is under way");
   const { session, round, sentAt } = ping.message;
-  return solo.receive(from, { type: "pong", session, round, sentAt, promiseMs }, { untrusted });
+  return harness.receive(from, { type: "pong", session, round, sentAt, promiseMs }, { untrusted });
 };
-const leased = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 100 };
+const leaseOptions = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 100 };
 
 describe("read index", () => {
   it("takes a round of pings that began after the read; all reads of a turn share it", () => {
-    const solo = new Solo();
-    solo.settle();
-    const old = solo.tick(100);
-    solo.engine.step({ type: "read", id: 1 }, solo.now);
-    solo.engine.step({ type: "read", id: 2 }, solo.now);
-    const effects = solo.take();
-    assert.equal(answer(solo, 2n, old).reads.length, 0, "an answer to an earlier round says nothing");
-    assert.deepEqual(answer(solo, 2n, effects).reads, [
+    const harness = new ZabHarness();
+    harness.settle();
+    const old = harness.tick(100);
+    harness.engine.step({ type: "read", id: 1 }, harness.now);
+    harness.engine.step({ type: "read", id: 2 }, harness.now);
+    const effects = harness.take();
+    assert.equal(pong(harness, 2n, old).reads.length, 0, "an answer to an earlier round says nothing");
+    assert.deepEqual(pong(harness, 2n, effects).reads, [
       { id: 1, index: 2 },
       { id: 2, index: 2 },
     ]);
   });
 
   it("waits until the leader has committed an entry of its own epoch", () => {
-    const solo = new Solo();
-    solo.lead();
-    assert.equal(ofType(read(solo).sent, "ping").length, 0);
-    solo.sync();
-    const settled = solo.ack(2n, 2);
-    assert.deepEqual(answer(solo, 2n, settled).reads, [{ id: 1, index: 2 }]);
+    const harness = new ZabHarness();
+    harness.lead();
+    assert.equal(ofType(read(harness).sent, "ping").length, 0);
+    harness.sync();
+    const settled = harness.ack(2n, 2);
+    assert.deepEqual(pong(harness, 2n, settled).reads, [{ id: 1, index: 2 }]);
   });
 
   it("is given by a leader that is alone at once, and by nobody who prepares an epoch", () => {
-    const alone = new Solo({ voters: [1n] });
+    const alone = new ZabHarness({ voters: [1n] });
     alone.tick(1);
     for (let i = 0; i < 3; i++) alone.sync();
     assert.deepEqual(read(alone).reads, [{ id: 1, index: 2 }]);
-    const candidate = new Solo();
+    const candidate = new ZabHarness();
     candidate.prepare();
     assert.equal(read(candidate).refused[0]?.reason, "no leader");
   });
 
   it("is confirmed by no learner and no member under suspicion", () => {
-    const solo = new Solo({ learners: [4n] });
-    solo.settle();
-    solo.accept(4n, solo.history, { counts: false });
-    solo.ack(4n, 2);
-    const effects = read(solo);
-    assert.equal(answer(solo, 4n, effects).reads.length, 0);
-    assert.equal(answer(solo, 2n, effects, 0, true).reads.length, 0);
+    const harness = new ZabHarness({ learners: [4n] });
+    harness.settle();
+    harness.accept(4n, harness.history, { counts: false });
+    harness.ack(4n, 2);
+    const effects = read(harness);
+    assert.equal(pong(harness, 4n, effects).reads.length, 0);
+    assert.equal(pong(harness, 2n, effects, 0, true).reads.length, 0);
   });
 
   it("is not given any more when the leadership ends", () => {
-    const solo = new Solo();
-    solo.settle();
-    read(solo);
-    const { refused } = solo.invite(3n, 9, { leads: true });
+    const harness = new ZabHarness();
+    harness.settle();
+    read(harness);
+    const { refused } = harness.invite(3n, 9, { leads: true });
     assert.deepEqual(
       refused.map(({ id, reason }) => [id, reason]),
       [[1, "leadership lost"]],
@@ -70,58 +76,58 @@ describe("read index", () => {
   });
 
   it("is bounded for peers", () => {
-    const solo = new Solo();
-    solo.lead();
-    for (let token = 0; token < maxPeerReads; token++) solo.receive(2n, { type: "readRequest", token });
-    const { sent } = solo.receive(2n, { type: "readRequest", token: maxPeerReads });
+    const harness = new ZabHarness();
+    harness.lead();
+    for (let token = 0; token < maxPeerReads; token++) harness.receive(2n, { type: "readRequest", token });
+    const { sent } = harness.receive(2n, { type: "readRequest", token: maxPeerReads });
     assert.equal(ofType(sent, "readResponse")[0]?.message.ok, false);
   });
 });
 
 describe("a follower's read", () => {
   it("is asked of the leader, and given back when no answer comes", () => {
-    const solo = new Solo();
-    assert.equal(read(solo).refused[0]?.reason, "no leader");
-    solo.invite(2n, 2, { leads: true });
-    const [request] = ofType(read(solo, 5).sent, "readRequest");
+    const harness = new ZabHarness();
+    assert.equal(read(harness).refused[0]?.reason, "no leader");
+    harness.invite(2n, 2, { leads: true });
+    const [request] = ofType(read(harness, 5).sent, "readRequest");
     assert.ok(request);
     const { token } = request.message;
-    const foreign = solo.receive(3n, { type: "readResponse", token, index: 9, ok: true });
+    const foreign = harness.receive(3n, { type: "readResponse", token, index: 9, ok: true });
     assert.equal(foreign.reads.length, 0, "not from a leader");
-    assert.deepEqual(solo.receive(2n, { type: "readResponse", token, index: 4, ok: true }).reads, [
+    assert.deepEqual(harness.receive(2n, { type: "readResponse", token, index: 4, ok: true }).reads, [
       { id: 5, index: 4 },
     ]);
-    read(solo, 6);
-    solo.tick(400);
-    solo.tick(400);
-    assert.deepEqual(solo.tick(400).refused[0]?.reason, "leadership lost");
+    read(harness, 6);
+    harness.tick(400);
+    harness.tick(400);
+    assert.deepEqual(harness.tick(400).refused[0]?.reason, "leadership lost");
   });
 });
 
 describe("a lease", () => {
   it("answers at once, from the sending of the ping on, less the drift; not a moment longer", () => {
-    const solo = new Solo({ options: leased });
-    solo.settle();
-    const effects = solo.tick(100);
-    const sent = solo.now;
-    solo.now += 50;
-    answer(solo, 2n, effects, 1000);
-    solo.now = sent + 899;
-    assert.deepEqual(read(solo).reads, [{ id: 1, index: 2 }]);
-    solo.now = sent + 900;
-    assert.deepEqual(read(solo, 2).reads, []);
+    const harness = new ZabHarness({ options: leaseOptions });
+    harness.settle();
+    const effects = harness.tick(100);
+    const sent = harness.now;
+    harness.now += 50;
+    pong(harness, 2n, effects, 1000);
+    harness.now = sent + 899;
+    assert.deepEqual(read(harness).reads, [{ id: 1, index: 2 }]);
+    harness.now = sent + 900;
+    assert.deepEqual(read(harness, 2).reads, []);
   });
 
   it("is over for the epoch once somebody was told to take over", () => {
-    const solo = new Solo({ options: leased });
-    solo.settle();
-    answer(solo, 2n, solo.tick(100), 1000);
-    solo.step({ type: "transfer", id: 1, to: 2n });
-    assert.deepEqual(read(solo).reads, []);
+    const harness = new ZabHarness({ options: leaseOptions });
+    harness.settle();
+    pong(harness, 2n, harness.tick(100), 1000);
+    harness.step({ type: "transfer", id: 1, to: 2n });
+    assert.deepEqual(read(harness).reads, []);
   });
 
   it("holds in whole groups whatever happens to links, clocks and members", () => {
-    const cluster = new Cluster(zabKind, { seed: 21, voters: [1n, 2n, 3n], engine: leased, reportLinks: true });
+    const cluster = new Cluster(zabKind, { seed: 21, voters: [1n, 2n, 3n], engine: leaseOptions, reportLinks: true });
     const leader = cluster.elect();
     cluster.run(500);
     cluster.isolate(leader);

@@ -4,25 +4,26 @@ import type { MemberId } from "../../../environment.ts";
 import type { MemberRole, MembershipChange } from "../membership.ts";
 import { Cluster } from "../testing/cluster.ts";
 import { zabKind } from "./kind.ts";
-import { ofType, Solo, type SoloEffects } from "./testing/harness.ts";
+import { type HarnessEffects, ofType, ZabHarness } from "./testing/harness.ts";
 
 const change = (set: readonly [MemberId, MemberRole][], remove: readonly MemberId[] = []): MembershipChange => ({
   set: set.map(([id, role]) => ({ id, role })),
   remove,
 });
-const reconfigure = (solo: Solo, wish: MembershipChange): SoloEffects =>
-  solo.step({ type: "reconfigure", id: 4, change: wish, context: new Uint8Array(0) });
+const reconfigure = (harness: ZabHarness, requested: MembershipChange): HarnessEffects =>
+  harness.step({ type: "reconfigure", id: 4, change: requested, context: new Uint8Array(0) });
 
 describe("a change of membership", () => {
   it("is refused while it must not or cannot be", () => {
-    const solo = new Solo({ learners: [4n] });
-    const reason = (wish: MembershipChange): string | undefined => reconfigure(solo, wish).refused[0]?.reason;
+    const harness = new ZabHarness({ learners: [4n] });
+    const reason = (requested: MembershipChange): string | undefined =>
+      reconfigure(harness, requested).refused[0]?.reason;
     const grow = change([[5n, "voter"]]);
     assert.equal(reason(grow), "not leader");
-    solo.lead();
+    harness.lead();
     assert.equal(reason(grow), "not settled");
-    solo.sync();
-    solo.ack(2n, 2);
+    harness.sync();
+    harness.ack(2n, 2);
     assert.equal(reason(change([], [9n])), "unknown member");
     assert.equal(reason(change([[5n, "voter"]], [5n])), "invalid change");
     assert.equal(reason(change([[4n, "voter"]])), "learner not ready");
@@ -31,29 +32,29 @@ describe("a change of membership", () => {
   });
 
   it("is in force from its entry on: the new quorum counts", () => {
-    const solo = new Solo({ voters: [1n, 2n] });
-    solo.settle();
+    const harness = new ZabHarness({ voters: [1n, 2n] });
+    harness.settle();
     const { sent } = reconfigure(
-      solo,
+      harness,
       change([
         [3n, "voter"],
         [4n, "voter"],
       ]),
     );
-    assert.deepEqual(solo.engine.status.membership.outgoing, [1n, 2n]);
+    assert.deepEqual(harness.engine.status.membership.outgoing, [1n, 2n]);
     const invited = ofType(sent, "leaderInfo").map(({ to, envelope }) => [to, envelope.leads]);
     assert.deepEqual(invited, [
       [3n, true],
       [4n, true],
     ]);
-    solo.sync();
-    assert.equal(solo.ack(2n, 3).committed.length, 0, "two of four are no quorum of the new voters");
-    solo.accept(3n, { epoch: 0, last: { epoch: 0, index: 0 } }, { counts: false });
+    harness.sync();
+    assert.equal(harness.ack(2n, 3).committed.length, 0, "two of four are no quorum of the new voters");
+    harness.accept(3n, { epoch: 0, last: { epoch: 0, index: 0 } }, { counts: false });
     assert.deepEqual(
-      solo.ack(3n, 3).committed.map(({ index }) => index),
+      harness.ack(3n, 3).committed.map(({ index }) => index),
       [3],
     );
-    assert.deepEqual(solo.engine.status.membership.outgoing, [], "the joint membership is left by itself");
+    assert.deepEqual(harness.engine.status.membership.outgoing, [], "the joint membership is left by itself");
   });
 
   it("goes through in whole groups: one, several at once, learners, and back", () => {
@@ -71,9 +72,9 @@ describe("a change of membership", () => {
       [change([[3n, "learner"]]), [4n, 5n]],
       [change([[1n, "voter"]]), [1n, 4n, 5n]],
     ];
-    for (const [wish, voters] of steps) {
+    for (const [requested, voters] of steps) {
       cluster.run(300);
-      cluster.reconfigure(cluster.elect(), wish);
+      cluster.reconfigure(cluster.elect(), requested);
       const done = (): boolean => {
         const { leader } = cluster;
         if (leader === 0n) return false;

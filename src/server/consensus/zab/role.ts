@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { refuseForwardedReads, refuseLeaderReads } from "../common/reads.ts";
 import type { ZabState } from "./state.ts";
 
@@ -15,32 +15,32 @@ export function setLeader(s: ZabState, leader: MemberId): void {
     s.isCutOff = false;
   }
   if (leader !== 0n && leader !== s.id) {
-    s.notice("info", `follows ${name(leader)} in epoch ${s.epoch}`, { leader: name(leader) });
+    s.notice("info", `follows ${formatId(leader)} in epoch ${s.epoch}`, { leader: formatId(leader) });
   }
 }
 
 /** Draws how long silence is borne from now on. */
-export function drawTimeout(s: ZabState): void {
-  const shortest = s.options.electionTimeoutMs;
-  s.timeoutMs = s.random.between(shortest, 2 * shortest);
+export function resetElectionTimeout(s: ZabState): void {
+  const minTimeoutMs = s.options.electionTimeoutMs;
+  s.timeoutMs = s.random.between(minTimeoutMs, 2 * minTimeoutMs);
   s.deadline = s.now + s.timeoutMs;
 }
 
 /** A leadership, established or not, is over. */
-export function endLead(s: ZabState, why: string): void {
+export function endLeadership(s: ZabState, reason: string): void {
   if (s.lead === null) return;
-  s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} gives up epoch ${s.epoch}: ${why}`);
-  refuseLeaderReads(s, s.lead, why);
+  s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} gives up epoch ${s.epoch}: ${reason}`);
+  refuseLeaderReads(s, s.lead, reason);
   s.lead = null;
 }
 
 /** Waits to be led by whoever will be found. */
-export function stepDown(s: ZabState, why: string): void {
-  endLead(s, why);
+export function stepDown(s: ZabState, reason: string): void {
+  endLeadership(s, reason);
   s.role = "follower";
-  s.contact = Number.NEGATIVE_INFINITY;
+  s.lastLeaderContact = Number.NEGATIVE_INFINITY;
   setLeader(s, 0n);
-  drawTimeout(s);
+  resetElectionTimeout(s);
 }
 
 /**
@@ -57,24 +57,24 @@ export function acceptEpoch(s: ZabState, epoch: number, from: MemberId): void {
 }
 
 /** Is with `host` in the epoch it has accepted; what the host sends begins anew. */
-export function join(s: ZabState, host: MemberId, why: string): void {
-  endLead(s, why);
+export function join(s: ZabState, leader: MemberId, reason: string): void {
+  endLeadership(s, reason);
   s.role = "follower";
-  s.host = host;
-  s.hostLost = false;
+  s.joinedLeader = leader;
+  s.leaderLinkLost = false;
   s.stream = null;
   s.ack = null;
   setLeader(s, 0n);
-  drawTimeout(s);
+  resetElectionTimeout(s);
 }
 
 /** The host of this epoch was heard: it lives. `leads`: it says that a quorum follows it. */
-export function hearHost(s: ZabState, leads: boolean): void {
+export function recordLeaderContact(s: ZabState, leads: boolean): void {
   if (s.role === "preCandidate") s.role = "follower";
-  s.contact = s.now;
+  s.lastLeaderContact = s.now;
   // A dead host's last words may come behind the news of its end: it must be heard once more.
-  s.earlyAt = s.hostLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
-  s.hostLost = false;
+  s.earlyElectionAt = s.leaderLinkLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
+  s.leaderLinkLost = false;
   s.deadline = s.now + s.timeoutMs;
-  if (leads && s.leader === 0n) setLeader(s, s.host);
+  if (leads && s.leader === 0n) setLeader(s, s.joinedLeader);
 }

@@ -1,7 +1,7 @@
 /** What a leader sends its followers: invitations, proposals, pings, and the wish for a snapshot where entries are forgotten. */
 
 import { entryOverheadBytes } from "../common/entry-log.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { confirmedRound } from "../common/reads.ts";
 import type { Entry } from "../engine.ts";
 import { isVoter } from "../membership.ts";
@@ -18,7 +18,7 @@ export function sendLeaderInfo(s: ZabState, lead: Leadership, p: Progress): void
 }
 
 /** How far a peer gets the log: a learner what is committed (INFORM), others everything (PROPOSE). */
-export function reach(s: ZabState, p: Progress): number {
+export function lastIndexToSend(s: ZabState, p: Progress): number {
   return p.learner && p.departing === null ? s.commit : s.log.lastIndex;
 }
 
@@ -26,9 +26,9 @@ export function reach(s: ZabState, p: Progress): number {
 export function sendProposals(s: ZabState, lead: Leadership, p: Progress): void {
   const burstEnd = p.burstEnd(s.options.maxMessageBytes);
   while (
-    p.maySend &&
+    p.canSend &&
     p.inflightBytes < burstEnd &&
-    (p.counter === 0 || p.newLeaderAt !== null || p.next <= reach(s, p))
+    (p.counter === 0 || p.newLeaderAt !== null || p.next <= lastIndexToSend(s, p))
   ) {
     if (!sendPropose(s, lead, p)) return;
   }
@@ -39,14 +39,14 @@ function sendPropose(s: ZabState, lead: Leadership, p: Progress): boolean {
   const prevIndex = p.next - 1;
   const prevEpoch = s.log.epochAt(prevIndex);
   if (prevEpoch === null) {
-    wantSnapshot(s, lead, p);
+    requestSnapshot(s, lead, p);
     return false;
   }
-  const probes = p.state === "probe";
+  const isProbe = p.state === "probe";
   // NEWLEADER comes between the history and what is proposed behind it.
-  const entries = probes ? noEntries : entriesUpTo(s, p.next, p.newLeaderAt ?? reach(s, p));
+  const entries = isProbe ? noEntries : entriesUpTo(s, p.next, p.newLeaderAt ?? lastIndexToSend(s, p));
   const last = entries.at(-1)?.index ?? prevIndex;
-  const newLeader = !probes && p.newLeaderAt !== null && last >= p.newLeaderAt;
+  const newLeader = !isProbe && p.newLeaderAt !== null && last >= p.newLeaderAt;
   if (newLeader) p.newLeaderAt = null;
   const commit = p.synced && s.role === "leader" ? s.commit : 0;
   s.send(p.id, {
@@ -75,8 +75,8 @@ function entriesUpTo(s: ZabState, from: number, to: number): readonly Entry[] {
 }
 
 /** The entries a peer needs are forgotten: asks for a snapshot to be sent, if the peer is there to take it. */
-export function wantSnapshot(s: ZabState, lead: Leadership, p: Progress): void {
-  if (p.lastHeard < s.now - s.options.electionTimeoutMs) {
+export function requestSnapshot(s: ZabState, lead: Leadership, p: Progress): void {
+  if (p.lastResponseAt < s.now - s.options.electionTimeoutMs) {
     // Nobody listens: it is asked for its acknowledgement of the epoch until it is back.
     p.becomeIdle();
     sendLeaderInfo(s, lead, p);
@@ -85,8 +85,8 @@ export function wantSnapshot(s: ZabState, lead: Leadership, p: Progress): void {
   const { index } = s.log.base;
   p.becomeSnapshot(index);
   s.out.sendSnapshot.push({ to: p.id, index });
-  s.notice("info", `${name(p.id)} is behind entry ${s.log.firstIndex} and gets a snapshot`, {
-    peer: name(p.id),
+  s.notice("info", `${formatId(p.id)} is behind entry ${s.log.firstIndex} and gets a snapshot`, {
+    peer: formatId(p.id),
     match: p.match,
     index,
   });
@@ -96,7 +96,8 @@ export function wantSnapshot(s: ZabState, lead: Leadership, p: Progress): void {
 export function startRound(s: ZabState, lead: Leadership): void {
   lead.heartbeatRound++;
   lead.reads.batch(lead.heartbeatRound, s.commit);
-  for (const p of lead.progress.values()) if (p.incarnation !== 0) sendPing(s, lead, p, { answer: true, expect: 0 });
+  for (const p of lead.progress.values())
+    if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: 0 });
 }
 
 /** The timed round: also asks for what is overdue, and invites whoever has not acknowledged the epoch. */
@@ -106,7 +107,7 @@ export function sendHeartbeats(s: ZabState, lead: Leadership): void {
   lead.reads.batch(lead.heartbeatRound, s.commit);
   for (const p of lead.progress.values()) {
     if (p.state === "idle" && p.hint === null) sendLeaderInfo(s, lead, p);
-    if (p.incarnation !== 0) sendPing(s, lead, p, { answer: true, expect: p.overdue() });
+    if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: p.overdue() });
   }
 }
 
@@ -115,7 +116,7 @@ export function sendPing(
   s: ZabState,
   lead: Leadership,
   p: Progress,
-  { answer, expect }: { readonly answer: boolean; readonly expect: number },
+  { wantsResponse, expectedCount }: { readonly wantsResponse: boolean; readonly expectedCount: number },
 ): void {
   const commitIndex = p.synced && s.role === "leader" ? s.commit : 0;
   s.send(p.id, {
@@ -126,8 +127,8 @@ export function sendPing(
     sentAt: s.now,
     commitIndex,
     commitEpoch: s.log.epochAt(commitIndex) ?? 0,
-    expect,
-    answer,
+    expectedCount,
+    wantsResponse,
     trusted: p.untrusted && isRecovered(s, lead, p),
   });
   if (commitIndex > 0) p.sentCommit = commitIndex;

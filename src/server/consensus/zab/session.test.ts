@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { type Arrival, place, type Stream } from "./session.ts";
+import { type Arrival, classifyArrival, type Stream } from "./session.ts";
 
 describe("a stream", () => {
   const stream = (broken = false): Stream => ({ session: 5, expected: 3, match: 9, broken });
@@ -23,7 +23,7 @@ describe("a stream", () => {
       [stream(true), 6, 0, "first"],
     ];
     for (const [known, session, counter, expected] of cases) {
-      assert.equal(place(known, session, counter), expected, `${session}/${counter}`);
+      assert.equal(classifyArrival(known, session, counter), expected, `${session}/${counter}`);
     }
   });
 });

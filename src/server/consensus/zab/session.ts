@@ -19,7 +19,7 @@ export interface Stream {
 export type Arrival = "first" | "next" | "duplicate" | "gap" | "outdated";
 
 /** Where a message belongs. `stream` null: no session has begun in this life and epoch. */
-export function place(stream: Stream | null, session: number, counter: number): Arrival {
+export function classifyArrival(stream: Stream | null, session: number, counter: number): Arrival {
   if (stream === null || session > stream.session) return counter === 0 ? "first" : "gap";
   if (session < stream.session) return "outdated";
   if (counter < stream.expected) return "duplicate";

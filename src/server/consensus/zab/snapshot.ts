@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { advanceCommit, installSnapshot } from "../common/log-updates.ts";
 import type { SnapshotMeta } from "../engine.ts";
 import { acceptEpoch, stepDown } from "./role.ts";
@@ -17,7 +17,7 @@ export function onSnapshotSent(s: ZabState, to: MemberId, index: number, ok: boo
   p.becomeIdle();
   // After a failure the next heartbeat is soon enough: no busy retry.
   if (ok) sendLeaderInfo(s, lead, p);
-  else s.notice("warn", `a snapshot did not reach ${name(to)}: retrying`, { peer: name(to), index });
+  else s.notice("warn", `a snapshot did not reach ${formatId(to)}: retrying`, { peer: formatId(to), index });
 }
 
 /**
@@ -28,14 +28,14 @@ export function onSnapshotSent(s: ZabState, to: MemberId, index: number, ok: boo
 export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: SnapshotMeta): void {
   assert(s.applied <= s.commit, "applied is beyond commit");
   if (snapshot.index <= s.commit) {
-    const fits = s.log.epochAt(snapshot.index);
-    if (fits === null || fits === snapshot.epoch) return;
-    const there = `epoch ${fits} is committed there`;
-    s.notice("warn", `refused a snapshot of epoch ${snapshot.epoch} at ${snapshot.index}: ${there}`);
+    const localEpoch = s.log.epochAt(snapshot.index);
+    if (localEpoch === null || localEpoch === snapshot.epoch) return;
+    const conflict = `epoch ${localEpoch} is committed there`;
+    s.notice("warn", `refused a snapshot of epoch ${snapshot.epoch} at ${snapshot.index}: ${conflict}`);
     return;
   }
   if (s.lead !== null) return;
-  if (s.log.holds(snapshot)) {
+  if (s.log.contains(snapshot)) {
     // All entries are here; only their commitment was not known.
     advanceCommit(s, snapshot.index);
     return;
@@ -43,7 +43,7 @@ export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: Snapsh
   if (snapshot.epoch > s.epoch) {
     stepDown(s, `a snapshot of epoch ${snapshot.epoch} arrived`);
     acceptEpoch(s, snapshot.epoch, 0n);
-    s.host = 0n;
+    s.joinedLeader = 0n;
   }
   installSnapshot(s, from, snapshot);
   s.writes.restarted(snapshot);

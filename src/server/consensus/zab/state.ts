@@ -5,7 +5,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { type BaseLeadership, EngineState } from "../common/state.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
 import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
@@ -59,10 +59,10 @@ export class ZabState extends EngineState<Leadership> {
   currentEpoch: number;
 
   /** Whom it acknowledged `epoch` to in this life: the epoch's leader, established or prospective; 0n: nobody. */
-  host: MemberId = 0n;
+  joinedLeader: MemberId = 0n;
   /** When the host was last heard; -Infinity: it has given up. */
-  contact: number = Number.NEGATIVE_INFINITY;
-  hostLost = false;
+  lastLeaderContact: number = Number.NEGATIVE_INFINITY;
+  leaderLinkLost = false;
   /** What the host sends; null: its first message has not come yet. */
   stream: Stream | null = null;
 
@@ -70,7 +70,7 @@ export class ZabState extends EngineState<Leadership> {
   timeoutMs = 0;
   deadline = 0;
   /** A search ahead of the timeout: the link to the leader broke, or the group starts. */
-  earlyAt: number | null = null;
+  earlyElectionAt: number | null = null;
 
   /** The logical clock of elections, this member's vote in the round (0n: for nobody), and the others'. */
   round = 0;
@@ -79,13 +79,13 @@ export class ZabState extends EngineState<Leadership> {
   nextNotification = 0;
   /** Epochs that it prepared in vain since there was a leader, and until when it does not vote for itself therefore. */
   failures = 0;
-  sitsOutUntil: number = Number.NEGATIVE_INFINITY;
+  backoffUntil: number = Number.NEGATIVE_INFINITY;
   /** It heard too few voters in the last round: until it hears a quorum it does not vote for itself. */
   isCutOff = false;
   /** Not before this time is another leader asked to be let in. */
-  nextKnock: number = Number.NEGATIVE_INFINITY;
+  nextJoinRequestAt: number = Number.NEGATIVE_INFINITY;
   /** Peers whose link broke and that were not heard since: no leaders. */
-  readonly lost: Set<MemberId> = new Set();
+  readonly disconnected: Set<MemberId> = new Set();
 
   /** The acknowledgement to send at the end of the turn; none of an earlier epoch outlives it. */
   ack: { readonly to: MemberId; readonly session: number; index: number } | null = null;
@@ -136,8 +136,8 @@ export class ZabState extends EngineState<Leadership> {
 
   describe(): string {
     return (
-      `accepted from ${name(this.acceptedFrom)}, current epoch ${this.currentEpoch}, ` +
-      `host ${name(this.host)}, phase ${this.lead?.phase ?? "none"}`
+      `accepted from ${formatId(this.acceptedFrom)}, current epoch ${this.currentEpoch}, ` +
+      `host ${formatId(this.joinedLeader)}, phase ${this.lead?.phase ?? "none"}`
     );
   }
 }

@@ -21,21 +21,21 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { type EntryLog, entryOverheadBytes } from "../common/entry-log.ts";
-import { name } from "../common/format-id.ts";
-import { appendOwn } from "../common/log-updates.ts";
+import { formatId } from "../common/format-id.ts";
+import { appendAsLeader } from "../common/log-updates.ts";
 import { EntryKind, type Position } from "../engine.ts";
 import { hasQuorum } from "../membership.ts";
-import { countCommit } from "./commit.ts";
+import { maybeCommit } from "./commit.ts";
 import type { Progress } from "./progress.ts";
 import { setLeader } from "./role.ts";
-import { reach, sendHeartbeats, sendPing, wantSnapshot } from "./sending.ts";
+import { lastIndexToSend, requestSnapshot, sendHeartbeats, sendPing } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
 /** Where a peer goes on. */
 export interface CommonPoint {
   readonly index: number;
   /** The peer holds it for certain; otherwise it is to be asked. */
-  readonly sure: boolean;
+  readonly certain: boolean;
 }
 
 /**
@@ -44,12 +44,12 @@ export interface CommonPoint {
  */
 export function commonPoint(log: EntryLog, hint: Position): CommonPoint | null {
   if (hint.index < log.base.index) return null;
-  if (log.holds(hint)) return { index: hint.index, sure: true };
-  const index = log.lastAtMostEpoch(hint.index, hint.epoch);
+  if (log.contains(hint)) return { index: hint.index, certain: true };
+  const index = log.findConflictByEpoch(hint.index, hint.epoch);
   const epoch = log.epochAt(index) as number;
   // Nothing that is still here is old enough; before the first entry of all, all logs agree.
-  if (epoch > hint.epoch) return index === 0 ? { index, sure: true } : null;
-  return { index, sure: epoch === hint.epoch || index === 0 };
+  if (epoch > hint.epoch) return index === 0 ? { index, certain: true } : null;
+  return { index, certain: epoch === hint.epoch || index === 0 };
 }
 
 /** A quorum has accepted the epoch: adopts it, and brings everybody who accepted it to this history. */
@@ -68,14 +68,14 @@ export function startSynchronisation(s: ZabState, lead: Leadership): void {
 /** A peer that holds `hint` gets a stream; its messages go out at the end of the turn. */
 export function startSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
   const common = commonPoint(s.log, hint);
-  if (common === null) return wantSnapshot(s, lead, p);
-  p.begin(common.index, common.sure);
-  p.newLeaderAt = p.synced ? null : Math.max(reach(s, p), p.next - 1);
+  if (common === null) return requestSnapshot(s, lead, p);
+  p.begin(common.index, common.certain);
+  p.newLeaderAt = p.synced ? null : Math.max(lastIndexToSend(s, p), p.next - 1);
 }
 
 /** The peer misses something, or does not hold what the session began with. */
 export function restartSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
-  if (!p.streams) return;
+  if (!p.isStreaming) return;
   p.renew();
   startSession(s, lead, p, hint);
 }
@@ -83,11 +83,11 @@ export function restartSession(s: ZabState, lead: Leadership, p: Progress, hint:
 /** A peer has adopted the epoch. A leader that is established tells it the newest commit (UPTODATE). */
 export function onAdopted(s: ZabState, lead: Leadership, p: Progress): void {
   p.synced = true;
-  if (lead.phase === "broadcast") sendPing(s, lead, p, { answer: false, expect: 0 });
+  if (lead.phase === "broadcast") sendPing(s, lead, p, { wantsResponse: false, expectedCount: 0 });
 }
 
 /** Leads, if a quorum has adopted the history durably. This member's own adoption counts from when it is durable. */
-export function establish(s: ZabState, lead: Leadership): void {
+export function maybeBecomeLeader(s: ZabState, lead: Leadership): void {
   if (lead.phase !== "synchronisation") return;
   const adopted = (id: MemberId): boolean => {
     if (id === s.id) return s.writes.durable >= lead.ownWrite;
@@ -101,10 +101,10 @@ export function establish(s: ZabState, lead: Leadership): void {
   const pending = s.log.lastIndex - s.commit;
   lead.uncommittedBytes = s.log.bytesFrom(s.commit + 1) + pending * entryOverheadBytes;
   s.notice("info", `won the election: a quorum has adopted epoch ${s.epoch}`, {
-    voters: s.memberships.active.voters.map(name),
+    voters: s.memberships.active.voters.map(formatId),
   });
   // The history is committed by its adoption alone.
-  countCommit(s, lead);
-  appendOwn(s, lead, EntryKind.noop, new Uint8Array(0));
+  maybeCommit(s, lead);
+  appendAsLeader(s, lead, EntryKind.noop, new Uint8Array(0));
   sendHeartbeats(s, lead);
 }

@@ -2,54 +2,54 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Cluster } from "../testing/cluster.ts";
 import { zabKind } from "./kind.ts";
-import { ofType, Solo, type SoloEffects } from "./testing/harness.ts";
+import { type HarnessEffects, ofType, ZabHarness } from "./testing/harness.ts";
 
-const transfer = (solo: Solo, to: bigint): SoloEffects => solo.step({ type: "transfer", id: 9, to });
+const transfer = (harness: ZabHarness, to: bigint): HarnessEffects => harness.step({ type: "transfer", id: 9, to });
 
 describe("handing leadership over", () => {
   it("waits until the target has everything, and takes no proposals meanwhile", () => {
-    const solo = new Solo();
-    solo.settle();
-    solo.propose();
-    assert.equal(ofType(transfer(solo, 2n).sent, "handOver").length, 0);
-    assert.equal(solo.engine.status.transferee, 2n);
-    assert.equal(solo.propose().refused[0]?.reason, "transferring leadership");
-    const [told] = ofType(solo.ack(2n, 3).sent, "handOver");
-    assert.equal(told?.to, 2n);
+    const harness = new ZabHarness();
+    harness.settle();
+    harness.propose();
+    assert.equal(ofType(transfer(harness, 2n).sent, "handOver").length, 0);
+    assert.equal(harness.engine.status.transferee, 2n);
+    assert.equal(harness.propose().refused[0]?.reason, "transferring leadership");
+    const [request] = ofType(harness.ack(2n, 3).sent, "handOver");
+    assert.equal(request?.to, 2n);
   });
 
   it("is refused where it cannot be", () => {
-    const solo = new Solo({ learners: [4n] });
-    assert.equal(transfer(solo, 2n).refused[0]?.reason, "not leader");
-    solo.settle();
-    for (const to of [4n, 77n]) assert.equal(transfer(solo, to).refused[0]?.reason, "bad transferee");
-    const alone = new Solo({ voters: [1n] });
+    const harness = new ZabHarness({ learners: [4n] });
+    assert.equal(transfer(harness, 2n).refused[0]?.reason, "not leader");
+    harness.settle();
+    for (const to of [4n, 77n]) assert.equal(transfer(harness, to).refused[0]?.reason, "bad transferee");
+    const alone = new ZabHarness({ voters: [1n] });
     alone.tick(1);
     for (let i = 0; i < 3; i++) alone.sync();
     assert.equal(transfer(alone, 0n).refused[0]?.reason, "bad transferee");
   });
 
   it("is given up after a while, and on a wish to have it back", () => {
-    const solo = new Solo();
-    solo.settle();
-    transfer(solo, 3n);
+    const harness = new ZabHarness();
+    harness.settle();
+    transfer(harness, 3n);
     for (let i = 0; i < 11; i++) {
-      solo.tick(100);
-      solo.ack(2n, 2);
+      harness.tick(100);
+      harness.ack(2n, 2);
     }
-    assert.equal(solo.engine.status.transferee, 0n);
-    transfer(solo, 3n);
-    transfer(solo, 1n);
-    assert.equal(solo.engine.status.transferee, 0n);
+    assert.equal(harness.engine.status.transferee, 0n);
+    transfer(harness, 3n);
+    transfer(harness, 1n);
+    assert.equal(harness.engine.status.transferee, 0n);
   });
 
   it("makes the target prepare the next epoch at once, at the leader's wish", () => {
-    const solo = new Solo();
-    solo.invite(2n, 2, { leads: true });
-    solo.sync();
-    assert.equal(solo.receive(3n, { type: "handOver" }, { epoch: 2 }).sent.length, 0, "only by its leader");
-    assert.equal(solo.receive(2n, { type: "handOver" }, { epoch: 1 }).sent.length, 0, "only of its epoch");
-    const { sent } = solo.receive(2n, { type: "handOver" }, { epoch: 2 });
+    const harness = new ZabHarness();
+    harness.invite(2n, 2, { leads: true });
+    harness.sync();
+    assert.equal(harness.receive(3n, { type: "handOver" }, { epoch: 2 }).sent.length, 0, "only by its leader");
+    assert.equal(harness.receive(2n, { type: "handOver" }, { epoch: 1 }).sent.length, 0, "only of its epoch");
+    const { sent } = harness.receive(2n, { type: "handOver" }, { epoch: 2 });
     assert.deepEqual(
       ofType(sent, "leaderInfo").map(({ message, envelope }) => [message.transfer, envelope.epoch]),
       [
@@ -60,14 +60,14 @@ describe("handing leadership over", () => {
   });
 
   it("is not undone by who wished it, when it hears of the target's epoch before it is asked into it", () => {
-    const hears = (handsOver: boolean): string => {
-      const solo = new Solo();
-      solo.settle();
-      if (handsOver) transfer(solo, 2n);
-      solo.receive(2n, { type: "followerInfo", session: 1, refuses: true }, { epoch: 3 });
-      return solo.engine.status.role;
+    const roleAfterLaterEpoch = (transferring: boolean): string => {
+      const harness = new ZabHarness();
+      harness.settle();
+      if (transferring) transfer(harness, 2n);
+      harness.receive(2n, { type: "followerInfo", session: 1, refuses: true }, { epoch: 3 });
+      return harness.engine.status.role;
     };
-    assert.deepEqual([hears(true), hears(false)], ["follower", "preCandidate"]);
+    assert.deepEqual([roleAfterLaterEpoch(true), roleAfterLaterEpoch(false)], ["follower", "preCandidate"]);
   });
 
   it("moves a whole group, and everything goes on", () => {

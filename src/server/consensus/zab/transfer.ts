@@ -6,25 +6,25 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { name } from "../common/format-id.ts";
+import { formatId } from "../common/format-id.ts";
 import { nominateSuccessor } from "../common/transfer.ts";
 import { startDiscovery } from "./discovery.ts";
-import { mayStand } from "./election.ts";
+import { canCampaign } from "./election.ts";
 import { stepDown } from "./role.ts";
 import { sendPing } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
 /** Gives leadership up, to the best successor if there is one. Everybody is told what is committed first. */
-export function resign(s: ZabState, lead: Leadership, why: string): void {
+export function resign(s: ZabState, lead: Leadership, reason: string): void {
   for (const p of lead.progress.values()) {
-    if (p.incarnation !== 0) sendPing(s, lead, p, { answer: false, expect: 0 });
+    if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: false, expectedCount: 0 });
   }
-  stepDown(s, nominateSuccessor(s, lead, why));
+  stepDown(s, nominateSuccessor(s, lead, reason));
 }
 
 /** The leader of this epoch asks this member to take over. */
 export function onHandOver(s: ZabState, from: MemberId, epoch: number): boolean {
-  if (epoch !== s.epoch || s.lead !== null || s.host !== from || !mayStand(s)) return false;
-  startDiscovery(s, s.epoch + 1, true, `asked by the leader ${name(from)}`);
+  if (epoch !== s.epoch || s.lead !== null || s.joinedLeader !== from || !canCampaign(s)) return false;
+  startDiscovery(s, s.epoch + 1, true, `asked by the leader ${formatId(from)}`);
   return true;
 }

@@ -8,21 +8,21 @@ import { defaultEngine, joined } from "../testing/cluster.ts";
 import { genesis } from "./genesis.ts";
 import { encodeHardState, noHardState } from "./hard-state.ts";
 import { encodeMessage, type Message } from "./messages.ts";
-import { ofType, Solo } from "./testing/harness.ts";
+import { ofType, ZabHarness } from "./testing/harness.ts";
 import { Zab } from "./zab.ts";
 
-const nothing = { state: null, snapshot: null, entries: [], untrusted: false };
+const emptyStart = { state: null, snapshot: null, entries: [], untrusted: false };
 
 describe("a Zab engine's start", () => {
   it("from genesis gives out entry 1 and knows the members", () => {
     const first = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
-    const engine = new Zab({ ...defaultEngine, id: 1n, seed: 1 }, { ...nothing, ...first }, 0);
+    const engine = new Zab({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, ...first }, 0);
     assert.deepEqual(engine.effects().committed, first.entries);
     assert.deepEqual([engine.status.epoch, engine.status.membership], [1, createMembership([1n, 2n])]);
   });
 
   it("from nothing waits to be told", () => {
-    const engine = new Zab({ ...defaultEngine, id: 1n, seed: 1 }, nothing, 0);
+    const engine = new Zab({ ...defaultEngine, id: 1n, seed: 1 }, emptyStart, 0);
     for (let now = 0; now < 10_000; now += 50) engine.step({ type: "tick" }, now);
     const { role, epoch, lastIndex } = engine.status;
     assert.deepEqual([role, epoch, lastIndex], ["follower", 0, 0]);
@@ -32,22 +32,22 @@ describe("a Zab engine's start", () => {
 
   // Simulator, seed 200596 (with Paxos): a damaged log ended before a write that had replaced entries.
   it("does not believe that a log which lost its last writes holds what was committed", () => {
-    const solo = new Solo({ epochs: [1, 1, 1], state: { commit: 4 }, start: { untrusted: true } });
-    assert.deepEqual([solo.engine.status.commit, solo.take().committed], [0, []]);
+    const harness = new ZabHarness({ epochs: [1, 1, 1], state: { commit: 4 }, start: { untrusted: true } });
+    assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
   });
 
   it("alone, leads without being asked", () => {
-    const solo = new Solo({ voters: [1n] });
-    solo.tick(1);
-    for (let i = 0; i < 3; i++) solo.sync();
-    assert.deepEqual([solo.engine.status.role, solo.engine.status.settled], ["leader", true]);
+    const harness = new ZabHarness({ voters: [1n] });
+    harness.tick(1);
+    for (let i = 0; i < 3; i++) harness.sync();
+    assert.deepEqual([harness.engine.status.role, harness.engine.status.settled], ["leader", true]);
   });
 
   it("refuses options and limits that cannot work, naming them", () => {
     const config = (pattern: RegExp) => (error: unknown) =>
       error instanceof QuorateError && error.code === "CONFIG" && pattern.test(error.message);
     const make = (options: Partial<EngineOptions>, entriesPerEpoch: number): Zab =>
-      new Zab({ ...defaultEngine, id: 1n, seed: 1, ...options }, nothing, 0, { entriesPerEpoch });
+      new Zab({ ...defaultEngine, id: 1n, seed: 1, ...options }, emptyStart, 0, { entriesPerEpoch });
     assert.throws(() => make({ id: 0n }, 9), config(/member id 0/));
     for (const wrong of [1, 2.5, Number.NaN]) {
       assert.throws(() => make({}, wrong), config(new RegExp(`entriesPerEpoch is ${wrong}: it must be an integer`)));
@@ -55,25 +55,26 @@ describe("a Zab engine's start", () => {
   });
 
   it("refuses a state that it did not write", () => {
-    const make = (): Zab => new Zab({ ...defaultEngine, id: 1n, seed: 1 }, { ...nothing, state: new Uint8Array(3) }, 0);
+    const make = (): Zab =>
+      new Zab({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, state: new Uint8Array(3) }, 0);
     assert.throws(make, (error) => error instanceof QuorateError && error.code === "CORRUPT");
   });
 
   it("takes part from a snapshot's epoch on, if the state behind it did not reach the disk", () => {
     const snapshot = { index: 9, epoch: 6, membership: createMembership([1n, 2n]) };
     const state = encodeHardState({ ...noHardState, acceptedEpoch: 4, acceptedFrom: 2n, currentEpoch: 4 });
-    const solo = new Solo({ voters: [], start: { state, snapshot, entries: [] } });
-    assert.equal(solo.engine.status.epoch, 6);
-    assert.equal(ofType(solo.invite(2n, 6).sent, "ackEpoch").length, 0, "it accepted 6 from nobody");
-    assert.equal(ofType(solo.invite(2n, 6, { leads: true }).sent, "ackEpoch").length, 1);
+    const harness = new ZabHarness({ voters: [], start: { state, snapshot, entries: [] } });
+    assert.equal(harness.engine.status.epoch, 6);
+    assert.equal(ofType(harness.invite(2n, 6).sent, "ackEpoch").length, 0, "it accepted 6 from nobody");
+    assert.equal(ofType(harness.invite(2n, 6, { leads: true }).sent, "ackEpoch").length, 1);
   });
 });
 
 describe("a Zab engine's effects", () => {
   it("are empty when there is nothing to do", () => {
-    const solo = new Solo();
-    solo.take();
-    const { sent: _, ...effects } = solo.take();
+    const harness = new ZabHarness();
+    harness.take();
+    const { sent: _, ...effects } = harness.take();
     const lists = ["messages", "committed", "reads", "accepted", "refused", "sendSnapshot", "notices"] as const;
     for (const list of lists) assert.deepEqual(effects[list], []);
     assert.deepEqual(
@@ -84,8 +85,8 @@ describe("a Zab engine's effects", () => {
 
   it("are the same for the same inputs and seed", () => {
     const run = (): unknown => {
-      const solo = new Solo();
-      return [solo.settle(), solo.propose(), solo.tick(100), solo.step({ type: "read", id: 1 })];
+      const harness = new ZabHarness();
+      return [harness.settle(), harness.propose(), harness.tick(100), harness.step({ type: "read", id: 1 })];
     };
     assert.deepEqual(run(), run());
   });
@@ -93,16 +94,16 @@ describe("a Zab engine's effects", () => {
 
 describe("a Zab engine's assertions", () => {
   it("find wrong use by its owner", () => {
-    const wrong: ((solo: Solo) => unknown)[] = [
-      (solo) => solo.tick(-1),
-      (solo) => solo.step({ type: "durable", write: 99 }),
-      (solo) => solo.step({ type: "applied", index: 99 }),
-      (solo) => {
+    const wrong: ((harness: ZabHarness) => unknown)[] = [
+      (harness) => harness.tick(-1),
+      (harness) => harness.step({ type: "durable", write: 99 }),
+      (harness) => harness.step({ type: "applied", index: 99 }),
+      (harness) => {
         const snapshot = { index: 9, epoch: 1, membership: createMembership([1n]) };
-        return solo.step({ type: "compact", snapshot, upTo: 9 });
+        return harness.step({ type: "compact", snapshot, upTo: 9 });
       },
     ];
-    for (const use of wrong) assert.throws(() => use(new Solo()), InvariantViolation);
+    for (const use of wrong) assert.throws(() => use(new ZabHarness()), InvariantViolation);
   });
 
   it("hold whatever peers say, in any order", () => {
@@ -137,8 +138,8 @@ describe("a Zab engine's assertions", () => {
         sentAt: nat,
         commitIndex: nat,
         commitEpoch: nat,
-        expect: nat,
-        answer: fc.boolean(),
+        expectedCount: nat,
+        wantsResponse: fc.boolean(),
         trusted: fc.boolean(),
       }),
       fc.record({
@@ -167,25 +168,25 @@ describe("a Zab engine's assertions", () => {
         })),
     );
     const head = fc.record({ epoch: nat, leads: fc.boolean(), untrusted: fc.boolean() });
-    const heard = fc.tuple(fc.constant("message" as const), fc.constantFrom(2n, 3n, 4n), head, message);
+    const received = fc.tuple(fc.constant("message" as const), fc.constantFrom(2n, 3n, 4n), head, message);
     const step = fc.oneof(
-      { weight: 8, arbitrary: heard },
+      { weight: 8, arbitrary: received },
       fc.constantFrom<Input>({ type: "tick" }, { type: "linkLost", peer: 2n }, { type: "linkUp", peer: 3n }),
     );
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-        const solo = new Solo({ epochs: [1, 2] });
+        const harness = new ZabHarness({ epochs: [1, 2] });
         for (const each of steps) {
-          if (!Array.isArray(each)) solo.step(each);
+          if (!Array.isArray(each)) harness.step(each);
           else {
-            const [, from, envelope, said] = each;
-            const { incarnation } = solo;
-            const meant = "toIncarnation" in said ? { ...said, toIncarnation: incarnation } : said;
-            const whole = { incarnation: 7, priority: 0, stalled: false, ...envelope };
-            solo.step({ type: "message", from, bytes: joined(encodeMessage(whole, meant)) });
+            const [, from, envelope, body] = each;
+            const { incarnation } = harness;
+            const addressed = "toIncarnation" in body ? { ...body, toIncarnation: incarnation } : body;
+            const fullEnvelope = { incarnation: 7, priority: 0, stalled: false, ...envelope };
+            harness.step({ type: "message", from, bytes: joined(encodeMessage(fullEnvelope, addressed)) });
           }
-          solo.now += 40;
-          solo.sync();
+          harness.now += 40;
+          harness.sync();
         }
       }),
       { numRuns: 300 },
@@ -195,12 +196,12 @@ describe("a Zab engine's assertions", () => {
 
 describe("bytes that are no message", () => {
   it("are dropped, counted, and told of ever more seldom", () => {
-    const solo = new Solo();
-    let told = 0;
+    const harness = new ZabHarness();
+    let logged = 0;
     for (let i = 0; i < 100; i++) {
-      const { notices } = solo.step({ type: "message", from: 2n, bytes: new Uint8Array([9, 9]) });
-      told += notices.length;
+      const { notices } = harness.step({ type: "message", from: 2n, bytes: new Uint8Array([9, 9]) });
+      logged += notices.length;
     }
-    assert.deepEqual([solo.engine.status.droppedMessages, told], [100, 7]);
+    assert.deepEqual([harness.engine.status.droppedMessages, logged], [100, 7]);
   });
 });

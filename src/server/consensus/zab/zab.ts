@@ -22,34 +22,34 @@
 import type { MemberId } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { BaseEngine, type Protocol, restoreState } from "../common/base-engine.ts";
-import { name } from "../common/format-id.ts";
-import { appendMembership, dismissDeparted } from "../common/joint-consensus.ts";
-import { appendOwn } from "../common/log-updates.ts";
+import { formatId } from "../common/format-id.ts";
+import { appendMembership, dropRemovedPeers } from "../common/joint-consensus.ts";
+import { appendAsLeader } from "../common/log-updates.ts";
 import { checkOptions } from "../common/options.ts";
 import { type Sender, sendPaced } from "../common/pacing.ts";
-import { blockedByStalledPeers, hearsQuorum } from "../common/peer-health.ts";
+import { blockedByStalledPeers, isQuorumActive } from "../common/peer-health.ts";
 import { readsNeedRound } from "../common/reads.ts";
 import { isOnlyVoter } from "../common/state.ts";
-import { preferOther, tickTransfer } from "../common/transfer.ts";
+import { maybeTransferToPreferred, tickTransfer } from "../common/transfer.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
 import { isJoint, isVoter } from "../membership.ts";
-import { drawConsequences } from "./after-step.ts";
+import { afterStep } from "./after-step.ts";
 import { sendAcknowledgement } from "./broadcast.ts";
-import { countCommit } from "./commit.ts";
+import { maybeCommit } from "./commit.ts";
 import { countAcceptances } from "./discovery.ts";
 import { onMessage } from "./dispatch.ts";
-import { mayStand, onHostLost, onVoterLinkUp, sitOut, startLooking, tickElection } from "./election.ts";
-import { Before, checkBasic, checkChange } from "./invariants.ts";
+import { backOff, canCampaign, onLeaderLinkLost, onVoterLinkUp, startLooking, tickElection } from "./election.ts";
+import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
 import { addPeer } from "./leadership.ts";
 import type { Progress } from "./progress.ts";
-import { drawTimeout, stepDown } from "./role.ts";
+import { resetElectionTimeout, stepDown } from "./role.ts";
 import { sendHeartbeats, sendLeaderInfo, sendPing, sendProposals, startRound } from "./sending.ts";
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
 import { defaultLimits, type Leadership, type ZabLimits, ZabState } from "./state.ts";
-import { establish } from "./synchronisation.ts";
+import { maybeBecomeLeader } from "./synchronisation.ts";
 import { resign } from "./transfer.ts";
 
-const protocol: Protocol<ZabState, Leadership, Before> = {
+const protocol: Protocol<ZabState, Leadership, PreviousState> = {
   onMessage,
   onDurable,
   onSnapshotReceived,
@@ -58,11 +58,11 @@ const protocol: Protocol<ZabState, Leadership, Before> = {
   onLinkUp,
   tickElection,
   tickLeader,
-  afterGap,
-  resign: (s, lead, why) => (s.role === "leader" ? resign(s, lead, why) : stepDown(s, why)),
-  propose: appendOwn,
+  afterPause,
+  resign: (s, lead, reason) => (s.role === "leader" ? resign(s, lead, reason) : stepDown(s, reason)),
+  propose: appendAsLeader,
   proposeMembership: (s, lead, change, context) => appendMembership(s, lead, change.next, context, addPeer),
-  drawConsequences,
+  afterStep,
   checkBasic,
   checkChange,
   sendAcknowledgement,
@@ -70,7 +70,7 @@ const protocol: Protocol<ZabState, Leadership, Before> = {
   wakeTime,
 };
 
-export class Zab extends BaseEngine<ZabState, Leadership, Before> {
+export class Zab extends BaseEngine<ZabState, Leadership, PreviousState> {
   /**
    * @param start what the storage recovered.
    * @param now as in `step`.
@@ -80,10 +80,10 @@ export class Zab extends BaseEngine<ZabState, Leadership, Before> {
     checkOptions(options);
     checkLimits(limits);
     const s = restoreState(() => new ZabState(options, limits, start, now));
-    drawTimeout(s);
+    resetElectionTimeout(s);
     // A single voter need not wait for the election timeout.
     if (isOnlyVoter(s)) s.deadline = now;
-    super(protocol, s, new Before());
+    super(protocol, s, new PreviousState());
   }
 }
 
@@ -96,10 +96,10 @@ function checkLimits({ entriesPerEpoch }: ZabLimits): void {
 /** When a notice or an early search is due. */
 function wakeTime(s: ZabState): number | null {
   if (s.lead !== null) return s.lead.noticeAt;
-  return s.earlyAt !== null && s.earlyAt > s.now ? s.earlyAt : null;
+  return s.earlyElectionAt !== null && s.earlyElectionAt > s.now ? s.earlyElectionAt : null;
 }
 
-function afterGap(s: ZabState): void {
+function afterPause(s: ZabState): void {
   s.deadline = Math.max(s.deadline, s.now + s.options.heartbeatIntervalMs);
   if (s.lead !== null) sendHeartbeats(s, s.lead);
 }
@@ -107,62 +107,62 @@ function afterGap(s: ZabState): void {
 function tickLeader(s: ZabState, lead: Leadership): void {
   const { electionTimeoutMs } = s.options;
   if (lead.phase === "discovery" && s.now >= s.deadline) return giveUp(s, `no quorum accepted epoch ${s.epoch}`);
-  if (lead.phase !== "discovery" && !hearsQuorum(s, lead))
+  if (lead.phase !== "discovery" && !isQuorumActive(s, lead))
     return giveUp(s, `no response from a quorum for ${electionTimeoutMs} ms`);
   if (lead.phase === "broadcast") {
     if (blockedByStalledPeers(s, lead)) {
-      sitOut(s);
+      backOff(s);
       return giveUp(s, "too many reachable peers have stalled disks");
     }
     tickTransfer(s, lead);
-    dismissDeparted(s, lead);
+    dropRemovedPeers(s, lead);
   }
   if (s.now < lead.nextHeartbeat) return;
-  if (lead.phase === "broadcast") preferOther(s, lead, isJoint(s.membership));
+  if (lead.phase === "broadcast") maybeTransferToPreferred(s, lead, isJoint(s.membership));
   sendHeartbeats(s, lead);
 }
 
 /** Whoever may lead again looks for a leader at once: its followers hear that it has given up. */
-function giveUp(s: ZabState, why: string): void {
-  if (s.role === "candidate") sitOut(s);
-  if (mayStand(s)) startLooking(s, why);
-  else stepDown(s, why);
+function giveUp(s: ZabState, reason: string): void {
+  if (s.role === "candidate") backOff(s);
+  if (canCampaign(s)) startLooking(s, reason);
+  else stepDown(s, reason);
 }
 
 function onDurable(s: ZabState): void {
   if (s.lead === null) return;
   const { lead } = s;
   if (lead.phase === "discovery") countAcceptances(s, lead);
-  else if (lead.phase === "synchronisation") establish(s, lead);
-  else countCommit(s, lead);
+  else if (lead.phase === "synchronisation") maybeBecomeLeader(s, lead);
+  else maybeCommit(s, lead);
 }
 
 function onLinkLost(s: ZabState, peer: MemberId): void {
-  s.lost.add(peer);
+  s.disconnected.add(peer);
   if (s.lead !== null) {
     // What was on its way is lost. The peer is asked for its acknowledgement of the epoch, and what it has, until it is back.
     const p = s.lead.progress.get(peer);
-    if (p?.streams === true) p.becomeIdle();
-  } else if (peer === s.host && s.role === "follower") {
-    onHostLost(s);
+    if (p?.isStreaming === true) p.becomeIdle();
+  } else if (peer === s.joinedLeader && s.role === "follower") {
+    onLeaderLinkLost(s);
   } else if (s.role === "preCandidate" && s.vote.leader === peer) {
-    startLooking(s, `the link to ${name(peer)} broke`);
+    startLooking(s, `the link to ${formatId(peer)} broke`);
   }
 }
 
 function onLinkUp(s: ZabState, peer: MemberId): void {
-  s.lost.delete(peer);
+  s.disconnected.delete(peer);
   const { lead } = s;
   if (lead !== null) {
     const p = lead.progress.get(peer);
     if (p === undefined) return;
     if (p.state === "idle" && p.hint === null) sendLeaderInfo(s, lead, p);
-    else if (p.incarnation !== 0) sendPing(s, lead, p, { answer: true, expect: 0 });
+    else if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: 0 });
     return;
   }
-  if (peer === s.host) {
-    s.hostLost = false;
-    s.earlyAt = null;
+  if (peer === s.joinedLeader) {
+    s.leaderLinkLost = false;
+    s.earlyElectionAt = null;
   }
   if (isVoter(s.memberships.active, peer)) onVoterLinkUp(s, peer);
 }
@@ -177,5 +177,5 @@ function sendAsLeader(s: ZabState, lead: Leadership): void {
 const sender: Sender<ZabState, Leadership, Progress> = {
   sendEntries: (s, p, lead) => sendProposals(s, lead, p),
   lacksCommit: (s, p) => p.sentCommit < s.commit && p.synced && p.state === "replicate",
-  sendCommit: (s, p, lead) => sendPing(s, lead, p, { answer: false, expect: 0 }),
+  sendCommit: (s, p, lead) => sendPing(s, lead, p, { wantsResponse: false, expectedCount: 0 }),
 };

@@ -16,8 +16,8 @@ import { decodeTxnRequest } from "../../../shared/wire/kv-codec.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import type { Replica } from "../../replica/interface.ts";
 import { type AuthRegistry, isUserName } from "../../state-machine/auth/auth.ts";
-import { permit } from "../../state-machine/auth/permit.ts";
-import { type Author, CLUSTER, type Command, signed } from "../../state-machine/command.ts";
+import { authorize } from "../../state-machine/auth/permit.ts";
+import { CLUSTER, type Command, type Principal, signed } from "../../state-machine/command.ts";
 import { isReadOnly } from "../../state-machine/keyspace.ts";
 import type { Call } from "../grpc-listener.ts";
 import { decodeMessage } from "../messages.ts";
@@ -61,7 +61,7 @@ const MEMBERSHIP_CHANGES: ReadonlySet<string> = new Set(
 );
 const TXN = "/etcdserverpb.KV/Txn";
 const ALARM = "/etcdserverpb.Maintenance/Alarm";
-const GATEWAY_IGNORES_NAME =
+const GATEWAY_IGNORES_COMMON_NAME =
   "CommonName of client sending a request against gateway will be ignored and not used as expected; send a token";
 
 export class Access {
@@ -69,13 +69,13 @@ export class Access {
   /** Set if tokens are JWTs, which must be verified before `check`. */
   readonly jwt: JwtTokens | null = null;
   readonly #replica: Replica;
-  readonly #everybody: Caller;
+  readonly #anonymous: Caller;
   readonly #acceptsCertificates: boolean;
 
   /** @throws QuorateError CONFIG if `authToken` is invalid */
   constructor(replica: Replica, clock: Pick<Clock, "wallClock">, options: AuthOptions = {}) {
     this.#replica = replica;
-    this.#everybody = new Caller(replica, null);
+    this.#anonymous = new Caller(replica, null);
     this.#acceptsCertificates = options.clientCertAuth === true;
     const settings = tokenSettings(options);
     if (typeof settings === "object") this.jwt = new JwtTokens(clock, settings);
@@ -90,13 +90,13 @@ export class Access {
     const required = REQUIRED.get(path);
     if (required === "nothing") return;
     const caller = this.callerOf(call);
-    if (caller.author === null) {
+    if (caller.principal === null) {
       if (this.#commonNameOf(call) === null) throw etcdErrors.userEmpty();
-      const message = `${etcdErrors.userEmpty().message}: ${GATEWAY_IGNORES_NAME}`;
+      const message = `${etcdErrors.userEmpty().message}: ${GATEWAY_IGNORES_COMMON_NAME}`;
       throw new QuorateError("USER_EMPTY", GrpcStatus.invalidArgument, message);
     }
     if (required === "currentLogin") return caller.requireCurrentLogin();
-    if (required === "login" || (path === ALARM && request !== null && isQuestion(request))) return;
+    if (required === "login" || (path === ALARM && request !== null && isAlarmQuery(request))) return;
     caller.requireRoot();
   }
 
@@ -110,14 +110,14 @@ export class Access {
     if (!replica.auth.isEnabled) return MEMBERSHIP_CHANGES.has(path) && replica.status().engine.role !== "leader";
     const required = REQUIRED.get(path);
     if (required === "nothing" || NO_CATCH_UP.has(path)) return false;
-    if (tokenOf(call) === "") return required === undefined && call.isOwn !== true;
+    if (tokenOf(call) === "") return required === undefined && call.isLocal !== true;
     return path !== TXN || !isReadOnly(decodeTxnRequest(request));
   }
 
   /** A token takes precedence over a certificate. @throws QuorateError if the token is invalid */
   callerOf(call: Call): Caller {
     const replica = this.#replica;
-    if (!replica.auth.isEnabled) return this.#everybody;
+    if (!replica.auth.isEnabled) return this.#anonymous;
     const token = tokenOf(call);
     if (token !== "") {
       const claims = this.tokens.claimsOf(replica.auth, token, call);
@@ -125,7 +125,7 @@ export class Access {
       return new Caller(replica, claims.user, claims);
     }
     // The owner of the data directory has every permission, unless it logs in as a user.
-    if (call.isOwn === true) return new Caller(replica, CLUSTER);
+    if (call.isLocal === true) return new Caller(replica, CLUSTER);
     // As in etcd, a certificate identifies no user through a gateway: a browser or proxy presents it on behalf of others.
     return new Caller(replica, call.metadata("grpcgateway-accept") === null ? this.#commonNameOf(call) : null);
   }
@@ -133,14 +133,14 @@ export class Access {
   /** The authenticated user, or null. */
   userOf(call: Call): string | null {
     try {
-      return this.callerOf(call).author || null;
+      return this.callerOf(call).principal || null;
     } catch {
       return null;
     }
   }
 
-  isAdministrator(author: Author): boolean {
-    return isAdministrator(this.#replica.auth, author);
+  isAdministrator(principal: Principal): boolean {
+    return isAdministrator(this.#replica.auth, principal);
   }
 
   #commonNameOf({ peer }: Call): string | null {
@@ -151,14 +151,14 @@ export class Access {
 /** For whom a call is. While authentication is off nobody is asked for a name, and everybody may do everything. */
 export class Caller {
   /** Null: nobody has logged in, or need have. */
-  readonly author: Author;
+  readonly principal: Principal;
   readonly #replica: Replica;
   readonly #claims: Claims | undefined;
   readonly #tokenRevision: number | undefined;
 
-  constructor(replica: Replica, author: Author, claims?: Claims) {
+  constructor(replica: Replica, principal: Principal, claims?: Claims) {
     this.#replica = replica;
-    this.author = author;
+    this.principal = principal;
     this.#claims = claims;
     this.#tokenRevision = claims?.revision;
   }
@@ -166,9 +166,9 @@ export class Caller {
   /** @throws QuorateError unless the caller has the root role */
   requireRoot(): void {
     const { auth } = this.#replica;
-    if (isAdministrator(auth, this.author)) return;
-    if (this.author === null) throw etcdErrors.userEmpty();
-    throw auth.passwordOf(this.author) === null ? etcdErrors.userNotFound() : etcdErrors.permissionDenied();
+    if (isAdministrator(auth, this.principal)) return;
+    if (this.principal === null) throw etcdErrors.userEmpty();
+    throw auth.passwordOf(this.principal) === null ? etcdErrors.userNotFound() : etcdErrors.permissionDenied();
   }
 
   /** @throws QuorateError if users or roles have changed since the caller's JWT was issued */
@@ -179,52 +179,52 @@ export class Caller {
 
   /** The same, but only if using the lease involves key permissions. */
   requireCurrentLoginForLease(id: LeaseId): void {
-    if (this.#tokenRevision === undefined || isAdministrator(this.#replica.auth, this.author)) return;
+    if (this.#tokenRevision === undefined || isAdministrator(this.#replica.auth, this.principal)) return;
     const [attached] = this.#replica.keyspace.leases.keys(id);
     if (attached !== undefined) this.requireCurrentLogin();
   }
 
   /** A command that the caller answers for. */
   sign(command: Uint8Array): Uint8Array {
-    return signed(this.author, command);
+    return signed(this.principal, command);
   }
 
   /** @throws QuorateError unless it may see all of these keys now */
-  read(key: ByteString, rangeEnd: ByteString): void {
+  checkRead(key: ByteString, rangeEnd: ByteString): void {
     if (!this.#replica.auth.isEnabled) return;
-    this.transact({ compare: [], success: [{ type: "range", request: rangeRequest(key, { rangeEnd }) }], failure: [] });
+    this.checkTxn({ compare: [], success: [{ type: "range", request: rangeRequest(key, { rangeEnd }) }], failure: [] });
   }
 
   /** @throws QuorateError unless the caller may read every key attached to the lease */
-  readLease(id: LeaseId): void {
+  checkReadLease(id: LeaseId): void {
     const { auth, keyspace } = this.#replica;
-    if (isAdministrator(auth, this.author)) return;
+    if (isAdministrator(auth, this.principal)) return;
     this.requireCurrentLoginForLease(id);
-    for (const key of keyspace.leases.keys(id)) this.read(key, "");
+    for (const key of keyspace.leases.keys(id)) this.checkRead(key, "");
   }
 
   /** @throws QuorateError unless it may do all of this now */
-  transact(request: TxnRequest): void {
-    this.do({ type: "txn", request });
+  checkTxn(request: TxnRequest): void {
+    this.checkCommand({ type: "txn", request });
   }
 
   /** @throws QuorateError unless it may do this now. A token that has merely expired since the call began still counts. */
-  do(command: Command): void {
+  checkCommand(command: Command): void {
     const { auth, keyspace } = this.#replica;
     if (auth.isEnabled && this.#claims !== undefined && isRevoked(auth, this.#claims))
       throw etcdErrors.invalidAuthToken();
-    permit(auth, keyspace.leases, this.author, command);
+    authorize(auth, keyspace.leases, this.principal, command);
   }
 }
 
-function isAdministrator(auth: AuthRegistry, author: Author): boolean {
-  return !auth.isEnabled || author === CLUSTER || (author !== null && auth.isRoot(author));
+function isAdministrator(auth: AuthRegistry, principal: Principal): boolean {
+  return !auth.isEnabled || principal === CLUSTER || (principal !== null && auth.isRoot(principal));
 }
 
 function requiring(requirement: Requirement, service: string, methods: readonly string[]): [string, Requirement][] {
   return methods.map((method) => [`/${service}/${method}`, requirement]);
 }
 
-function isQuestion(request: Uint8Array): boolean {
+function isAlarmQuery(request: Uint8Array): boolean {
   return decodeMessage(AlarmRequestSchema, request).action === AlarmAction.GET;
 }

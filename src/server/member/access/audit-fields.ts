@@ -12,7 +12,7 @@ import * as lock from "../../../shared/wire/gen/v3lockpb/lock_pb.ts";
 import type { ByteString, TxnRequest } from "../../../shared/wire/kv.ts";
 import * as codec from "../../../shared/wire/kv-codec.ts";
 import { Reader } from "../../../shared/wire/reader.ts";
-import { LONGEST_NAME } from "../../state-machine/auth/auth.ts";
+import { MAX_USER_NAME_LENGTH } from "../../state-machine/auth/auth.ts";
 
 export type AuditFields = Record<string, unknown>;
 type Describe = (message: Uint8Array) => AuditFields;
@@ -153,7 +153,7 @@ function decoded<D extends DescMessage>(schema: D, describe: (message: MessageSh
 }
 
 function shortened(name: string): string {
-  return name.length > LONGEST_NAME ? `${name.slice(0, LONGEST_NAME)}…` : name;
+  return name.length > MAX_USER_NAME_LENGTH ? `${name.slice(0, MAX_USER_NAME_LENGTH)}…` : name;
 }
 
 function hex(id: bigint): string {

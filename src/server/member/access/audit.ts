@@ -56,7 +56,7 @@ export class Audit {
     const failure = error !== null && this.#isDenial(error, user) ? "denied" : "failed";
     this.#file.append({
       user,
-      source: call.isOwn === true ? "local" : call.peer?.address,
+      source: call.isLocal === true ? "local" : call.peer?.address,
       commonName: call.peer?.commonName ?? undefined,
       operation: operationOf(call),
       ...fields,

@@ -13,8 +13,8 @@ test("a password matches only its own hashes", async () => {
   const call = from("a:1");
   const [one, two] = [await passwords.hash("a", call), await passwords.hash("a", call)];
   assert.notEqual(one, two);
-  for (const hashed of [one, two, one]) assert.equal(await passwords.isRight("ann", "a", hashed, call), true);
-  for (const hashed of [one, "", null]) assert.equal(await passwords.isRight("ann", "", hashed, call), false);
+  for (const hashed of [one, two, one]) assert.equal(await passwords.isValid("ann", "a", hashed, call), true);
+  for (const hashed of [one, "", null]) assert.equal(await passwords.isValid("ann", "", hashed, call), false);
 });
 
 test("trailing NUL bytes make a different password, and a released hash still matches", async () => {
@@ -35,26 +35,26 @@ test("trailing NUL bytes make a different password, and a released hash still ma
     ["é", withNul, false],
     [long, released(long), true],
   ] as const) {
-    assert.equal(await passwords.isRight("ann", password, hashed, call), expected, JSON.stringify(password));
+    assert.equal(await passwords.isValid("ann", password, hashed, call), expected, JSON.stringify(password));
   }
 });
 
 test("a burst of logins with the correct password succeeds", async () => {
   const passwords = new Passwords();
   const hashed = await passwords.hash("right", from("a:1"));
-  const logins = Array.from({ length: 1_000 }, (_, n) => passwords.isRight("ann", "right", hashed, from(`h${n}:1`)));
+  const logins = Array.from({ length: 1_000 }, (_, n) => passwords.isValid("ann", "right", hashed, from(`h${n}:1`)));
   assert.deepEqual(new Set(await Promise.all(logins)), new Set([true]));
 });
 
 test("a full queue is bypassed only by a host that has presented the password before", async () => {
   const passwords = new Passwords();
   const hashed = await passwords.hash("right", from("a:1"));
-  assert.equal(await passwords.isRight("ann", "right", hashed, from("a:1")), true);
+  assert.equal(await passwords.isValid("ann", "right", hashed, from("a:1")), true);
   const cancels: (() => void)[] = [];
   const busy = from("b:1", cancels);
-  const wrong = Array.from({ length: 100 }, (_, n) => passwords.isRight("ann", `wrong ${n}`, hashed, busy));
-  await assert.rejects(passwords.isRight("ann", "right", hashed, busy), { code: "TOO_MANY_REQUESTS" });
-  assert.equal(await passwords.isRight("ann", "right", hashed, from("a:2")), true);
+  const wrong = Array.from({ length: 100 }, (_, n) => passwords.isValid("ann", `wrong ${n}`, hashed, busy));
+  await assert.rejects(passwords.isValid("ann", "right", hashed, busy), { code: "TOO_MANY_REQUESTS" });
+  assert.equal(await passwords.isValid("ann", "right", hashed, from("a:2")), true);
   // Even the first is still pending, so the login above did not wait for it.
   for (const cancel of cancels) cancel();
   await Promise.all(wrong.map((login) => assert.rejects(login, /canceled/)));

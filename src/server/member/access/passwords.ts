@@ -29,7 +29,7 @@ export class Passwords {
   }
 
   /** @param hashed null for an unknown user, whose password is hashed too so that the check takes as long */
-  async isRight(user: string, password: string, hashed: string | null, call: Requester): Promise<boolean> {
+  async isValid(user: string, password: string, hashed: string | null, call: Requester): Promise<boolean> {
     const id = createHmac("sha256", this.#key)
       .update(JSON.stringify([user, hashed, password]))
       .digest("base64url");

@@ -14,7 +14,7 @@ import { WatchRequestSchema, WatchResponseSchema } from "../../../shared/wire/ge
 import { Election } from "../../../shared/wire/gen/v3electionpb/election_pb.ts";
 import { Lock } from "../../../shared/wire/gen/v3lockpb/lock_pb.ts";
 import { type AuthChange, AuthOperation as Op } from "../../state-machine/auth/change.ts";
-import { ownCommand } from "../../state-machine/command.ts";
+import { clusterCommand } from "../../state-machine/command.ts";
 import { temporaryDirectory, type UsersHarness, withUsers } from "../testing/users.ts";
 import { CatchUp } from "./catch-up.ts";
 import type { AuthOptions } from "./settings.ts";
@@ -30,7 +30,7 @@ function optionsOf(t: TestContext, type: string): AuthOptions {
 }
 
 function apply({ replica }: UsersHarness, ...changes: AuthChange[]): void {
-  for (const change of changes) assert.equal(replica.apply(ownCommand({ type: "auth", change })).type, "done");
+  for (const change of changes) assert.equal(replica.apply(clusterCommand({ type: "auth", change })).type, "done");
 }
 
 /** The member applies the changes only when it next catches up. */
@@ -161,7 +161,7 @@ test("a waiter whose password has changed does not get the lock, and leaves the 
 test("a lagging follower refuses a membership change once authentication is enabled", () =>
   withUsers({}, async (harness) => {
     apply(harness, { operation: Op.disable });
-    harness.replica.become({ leader: 2n });
+    harness.replica.setStatus({ leader: 2n });
     lagBehind(harness, { operation: Op.enable, secret: "other" });
     const { error } = await harness.call(Cluster.method.memberAdd, { peerURLs: ["http://127.0.0.1:1"] });
     assert.equal(error, "etcdserver: user name is empty");

@@ -5,7 +5,7 @@ import type { Call, Method } from "../grpc-listener.ts";
 import {
   bySuccess,
   type Cell,
-  doubling,
+  exponentialBounds,
   type Histogram,
   LATENCY_BOUNDS,
   type Labels,
@@ -125,12 +125,16 @@ function addDurations(
 ): (service: string, method: string, kind: Method["kind"]) => ((succeeded: boolean) => Histogram) | null {
   const requests = metrics.histograms("etcd_server_request_duration_seconds", "Latency of requests.", LATENCY_BOUNDS);
   const maintenance: Record<string, Histogram> = {
-    Hash: metrics.histogram("etcd_mvcc_hash_duration_seconds", "Duration of Hash calls.", doubling(0.01, 15)),
-    HashKV: metrics.histogram("etcd_mvcc_hash_rev_duration_seconds", "Duration of HashKV calls.", doubling(0.01, 15)),
+    Hash: metrics.histogram("etcd_mvcc_hash_duration_seconds", "Duration of Hash calls.", exponentialBounds(0.01, 15)),
+    HashKV: metrics.histogram(
+      "etcd_mvcc_hash_rev_duration_seconds",
+      "Duration of HashKV calls.",
+      exponentialBounds(0.01, 15),
+    ),
     Snapshot: metrics.histogram(
       "etcd_disk_backend_snapshot_duration_seconds",
       "Duration of Snapshot calls.",
-      doubling(0.01, 17),
+      exponentialBounds(0.01, 17),
     ),
   };
   return (service, method, kind) => {
@@ -146,8 +150,8 @@ function versionCells(create: (version: string) => Cell): (version: string) => C
   const cellOf = (version: string): Cell => {
     let cell = cells.get(version);
     if (cell !== undefined) return cell;
-    const isKept = version === "unknown" || (cells.size < MAX_CLIENT_VERSIONS && /^[\d.]{1,12}$/.test(version));
-    if (!isKept) return cellOf("unknown");
+    const isTracked = version === "unknown" || (cells.size < MAX_CLIENT_VERSIONS && /^[\d.]{1,12}$/.test(version));
+    if (!isTracked) return cellOf("unknown");
     cell = create(version);
     cells.set(version, cell);
     return cell;

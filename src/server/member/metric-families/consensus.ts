@@ -65,8 +65,11 @@ export function addConsensusMetrics(metrics: Metrics, replica: Replica, view: Cl
     "Number of learners that this member promoted as leader.",
     () => counters.learnersPromoted,
   );
-  const refusals = metrics.counter("etcd_server_learner_promote_failures", "Number of failed learner promotions.");
-  counters.onPromotionFailure = (reason) => refusals.add(1, { Reason: reason });
+  const promotionFailures = metrics.counter(
+    "etcd_server_learner_promote_failures",
+    "Number of failed learner promotions.",
+  );
+  counters.onPromotionFailure = (reason) => promotionFailures.add(1, { Reason: reason });
 
   // Scripts written for etcd match the first series as text. Queries written for Quorate 0.1 use the second.
   metrics.collected("gauge", "etcd_server_version", "Version of the etcd API that this member implements.", () => [

@@ -2,7 +2,7 @@
 import type { Clock, MemberId } from "../../../environment.ts";
 import type { PeerCounters, SnapshotDirection } from "../../replica/counters.ts";
 import type { Replica } from "../../replica/interface.ts";
-import { doubling, type Labels, type Metrics } from "../metrics.ts";
+import { exponentialBounds, type Labels, type Metrics } from "../metrics.ts";
 
 const to = (id: MemberId): Labels => ({ To: id.toString(16) });
 const from = (id: MemberId): Labels => ({ From: id.toString(16) });
@@ -35,7 +35,7 @@ export function addPeerMetrics(metrics: Metrics, replica: Replica, clock: Clock)
   const roundTrips = metrics.histograms(
     "etcd_network_peer_round_trip_time_seconds",
     "Round-trip time of probes to a peer.",
-    doubling(0.0001, 16),
+    exponentialBounds(0.0001, 16),
   );
   counters.onRoundTrip = (id, ms) => roundTrips(to(id)).observe(ms / 1000);
 
@@ -57,7 +57,7 @@ function transferMetrics(
   const durations = metrics.histograms(
     `${prefix}_total_duration_seconds`,
     "Duration of completed snapshot transfers.",
-    doubling(0.1, 10),
+    exponentialBounds(0.1, 10),
   );
   return (peer) => {
     const labels = labelsOf(peer);

@@ -2,7 +2,7 @@
 import type { ReplicaCounters, Sample } from "../../replica/counters.ts";
 import type { Replica } from "../../replica/interface.ts";
 import { CommandKind } from "../../state-machine/command.ts";
-import { bySuccess, doubling, LATENCY_BOUNDS, type Metrics } from "../metrics.ts";
+import { bySuccess, exponentialBounds, LATENCY_BOUNDS, type Metrics } from "../metrics.ts";
 
 /** etcd's default for `--warning-apply-duration`. */
 const SLOW_APPLY_MS = 100;
@@ -127,20 +127,20 @@ function addSamples(metrics: Metrics, counters: ReplicaCounters): void {
     compactionPause: observer(
       "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
       "Duration of one step of freeing compacted history.",
-      doubling(1, 13),
+      exponentialBounds(1, 13),
     ),
     compaction: observer(
       "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
       "Time from a compaction to its last step.",
-      doubling(100, 14),
+      exponentialBounds(100, 14),
     ),
-    leaseTtl: observer("etcd_debugging_lease_ttl_total", "TTL of granted leases in seconds.", doubling(1, 24)),
+    leaseTtl: observer("etcd_debugging_lease_ttl_total", "TTL of granted leases in seconds.", exponentialBounds(1, 24)),
     snapshotSave: observer("etcd_debugging_snap_save_total_duration_seconds", "Time to write a local snapshot."),
     snapshotSync: observer("etcd_snap_fsync_duration_seconds", "Time to make a local snapshot durable."),
     receivedSnapshotSave: observer(
       "etcd_snap_db_save_total_duration_seconds",
       "Time to write a snapshot from the leader.",
-      doubling(0.1, 10),
+      exponentialBounds(0.1, 10),
     ),
     receivedSnapshotSync: observer("etcd_snap_db_fsync_duration_seconds", "Time to make a received snapshot durable."),
   };
@@ -148,7 +148,7 @@ function addSamples(metrics: Metrics, counters: ReplicaCounters): void {
 }
 
 function addOperationDurations(metrics: Metrics, counters: ReplicaCounters): void {
-  const bounds = doubling(0.0001, 20);
+  const bounds = exponentialBounds(0.0001, 20);
   const ranges = bySuccess(metrics.histograms("etcd_server_range_duration_seconds", "Time to read a range.", bounds));
   counters.onRange = (succeeded, ms) => ranges(succeeded).observe(ms / 1000);
 

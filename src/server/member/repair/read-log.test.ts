@@ -4,7 +4,7 @@ import { EntryKind } from "../../consensus/engine.ts";
 import { engines } from "../../consensus/engines.ts";
 import { RecordType, ResetKind } from "../../persistence/record.ts";
 import type { SalvagedRecord } from "../../persistence/salvage/segment.ts";
-import { readEngineWord } from "../choose-engine.ts";
+import { parseEngineChoice } from "../choose-engine.ts";
 import { GROUP } from "../member-options.ts";
 import { Candidates } from "./candidates.ts";
 import { LogReader } from "./read-log.ts";
@@ -19,7 +19,7 @@ const entry = (index: number, kind: EntryKind = EntryKind.noop): SalvagedRecord 
 
 function intactIndexes(parts: readonly SalvagedRecord[]): number[] {
   const candidates = new Candidates({ index: 0, epoch: 0 });
-  const reader = new LogReader(readEngineWord(engines, "paxos").kind, candidates);
+  const reader = new LogReader(parseEngineChoice(engines, "paxos").kind, candidates);
   reader.read({ path: "log", header: null, parts });
   reader.finish(false);
   return candidates.choose().flatMap(({ index, isIntact }) => (isIntact ? [index] : []));

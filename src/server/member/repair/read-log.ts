@@ -18,7 +18,7 @@ const MIN_COMMAND_RECORD_BYTES = 72;
 
 export interface Damage {
   readonly path: string;
-  readonly what: string;
+  readonly description: string;
 }
 
 export interface LogFindings {
@@ -49,7 +49,7 @@ export class LogReader {
   /** Segments must come oldest first. */
   read({ path, header, parts }: SalvagedSegment): void {
     const { sequence, offset } = this.#readUpTo;
-    if (header === null) this.#damage.push({ path, what: "the header is damaged" });
+    if (header === null) this.#damage.push({ path, description: "the header is damaged" });
     if (header?.previousSequence !== sequence || header.previousEnd !== offset) this.#endFragment();
     for (const part of parts) {
       if (part.is === "lost") this.#lose(path, part);
@@ -68,10 +68,10 @@ export class LogReader {
   }
 
   #lose(path: string, { offset, bytes }: LostRange): void {
-    const what = Number.isFinite(bytes)
+    const description = Number.isFinite(bytes)
       ? `${bytes} bytes at byte ${offset} are damaged`
       : `the records from byte ${offset} on are damaged or missing`;
-    this.#damage.push({ path, what });
+    this.#damage.push({ path, description });
     if (bytes < MIN_COMMAND_RECORD_BYTES) return;
     this.#endFragment();
     this.#isEndKnown = false;
@@ -81,7 +81,7 @@ export class LogReader {
     const { type, kind, index, epoch, isIntact, offset } = record;
     if (!isIntact) {
       const name = type === RecordType.entry ? `entry ${index}` : "a record";
-      this.#damage.push({ path, what: `${name} at byte ${offset} is damaged` });
+      this.#damage.push({ path, description: `${name} at byte ${offset} is damaged` });
     }
     if (record.group !== GROUP) return;
     switch (type) {

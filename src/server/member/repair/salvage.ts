@@ -18,7 +18,7 @@ import { isSetAside } from "../../persistence/set-aside.ts";
 import type { StorageIdentity } from "../../persistence/storage.ts";
 import { readTail } from "../../persistence/tail.ts";
 import { Keyspace, KeyspaceLoader } from "../../state-machine/keyspace.ts";
-import { type EngineChoice, readEngineWord } from "../choose-engine.ts";
+import { type EngineChoice, parseEngineChoice } from "../choose-engine.ts";
 import { GROUP } from "../member-options.ts";
 import { type Candidate, Candidates } from "./candidates.ts";
 import { type Damage, LogReader } from "./read-log.ts";
@@ -49,7 +49,7 @@ export async function salvage(realDisk: Disk, engines: Engines, directories: rea
   const sources: Source[] = [];
   for (const directory of directories) sources.push({ directory, identity: await readStoredIdentity(disk, directory) });
   const { identity } = await requireOneCluster(disk, sources);
-  const engine = readEngineWord(engines, identity.engine);
+  const engine = parseEngineChoice(engines, identity.engine);
   const locks = [];
   try {
     for (const directory of directories) locks.push(await lockForReading(disk, directory));
@@ -72,7 +72,7 @@ export async function salvage(realDisk: Disk, engines: Engines, directories: rea
         snapshots.some(({ path }) => path.startsWith(`${source.directory}/`) && isSetAside(path)),
       );
       for (const one of found.damage) damage.push(one);
-      if (!hasLog) damage.push({ path: source.directory, what: "it has no log" });
+      if (!hasLog) damage.push({ path: source.directory, description: "it has no log" });
       else if (found.isEndKnown) complete.add(source.identity.memberId);
     }
     const { base } = candidates;
@@ -122,17 +122,20 @@ async function loadNewest(
 ): Promise<{ readonly keyspace: Keyspace; readonly snapshot: StoredSnapshot | null }> {
   for (const snapshot of snapshots) {
     const { path, index, header } = snapshot;
-    if (header === null) damage.push({ path, what: "the header is damaged" });
+    if (header === null) damage.push({ path, description: "the header is damaged" });
     const donors = snapshots.filter((other) => other !== snapshot).map((other) => other.path);
     const replaced = (offset: number): void =>
-      void damage.push({ path, what: `the block ${offset} bytes into its content was restored from other copies` });
+      void damage.push({
+        path,
+        description: `the block ${offset} bytes into its content was restored from other copies`,
+      });
     try {
       const loader = new KeyspaceLoader();
       for await (const block of salvageSnapshot(disk, path, donors, replaced)) loader.push(block);
       return { keyspace: loader.finish(), snapshot };
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      damage.push({ path, what: `the snapshot of entries 1 to ${index} is unusable: ${error.message}` });
+      damage.push({ path, description: `the snapshot of entries 1 to ${index} is unusable: ${error.message}` });
     }
   }
   return { keyspace: new Keyspace(), snapshot: null };

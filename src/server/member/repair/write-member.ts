@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import type { Environment } from "../../../environment.ts";
 import type { StorageIdentity } from "../../persistence/storage.ts";
-import { ownCommand } from "../../state-machine/command.ts";
+import { clusterCommand } from "../../state-machine/command.ts";
 import type { Member } from "../../state-machine/members.ts";
 import { seedStorage, soleMemberState } from "../seed-storage.ts";
 import type { Rebuilt } from "./rebuild.ts";
@@ -38,8 +38,8 @@ export async function writeMember(
   const alarms = keyspace.alarms.list();
   if (!isComplete) {
     // A CORRUPT alarm rejects the next command. The seed restores the alarms.
-    for (const alarm of alarms) keyspace.apply(ownCommand({ type: "alarm", action: "deactivate", ...alarm }));
-    const result = keyspace.apply(ownCommand({ type: "bumpRevision", revision: safeRevision(keyspace.revision) }));
+    for (const alarm of alarms) keyspace.apply(clusterCommand({ type: "alarm", action: "deactivate", ...alarm }));
+    const result = keyspace.apply(clusterCommand({ type: "bumpRevision", revision: safeRevision(keyspace.revision) }));
     if (result.type === "error") throw result.error;
   }
   const state = { ...soleMemberState(keyspace.members, member, random), alarms };

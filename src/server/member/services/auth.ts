@@ -17,7 +17,7 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
   const passwords = new Passwords();
 
   /** A method that changes something, and answers with a header alone. */
-  const change = <I extends DescMessage, O extends DescMessage>(
+  const writeMethod = <I extends DescMessage, O extends DescMessage>(
     name: string,
     input: I,
     output: O,
@@ -26,30 +26,30 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
     unaryMethod(`/etcdserverpb.Auth/${name}`, input, output, async (request, call) => {
       const command = encodeCommand({ type: "auth", change: await changeOf(request, call) });
       const { revision } = await execute(replica, access.callerOf(call).sign(command));
-      return headed<O>({ header: view.wireHeader(revision) });
+      return asResponse<O>({ header: view.wireHeader(revision) });
     });
 
   /** A method that tells what all members agree on. */
-  const ask = <I extends DescMessage, O extends DescMessage>(
+  const readMethod = <I extends DescMessage, O extends DescMessage>(
     name: string,
     input: I,
     output: O,
-    answer: (request: MessageShape<I>, caller: Caller) => object,
+    buildResponse: (request: MessageShape<I>, caller: Caller) => object,
   ): Method =>
     unaryMethod(`/etcdserverpb.Auth/${name}`, input, output, async (request, call) => {
       await linearize(replica);
-      return headed<O>({ header: view.wireHeader(), ...answer(request, access.callerOf(call)) });
+      return asResponse<O>({ header: view.wireHeader(), ...buildResponse(request, access.callerOf(call)) });
     });
 
   return [
-    change("AuthEnable", wire.AuthEnableRequestSchema, wire.AuthEnableResponseSchema, () => ({
+    writeMethod("AuthEnable", wire.AuthEnableRequestSchema, wire.AuthEnableResponseSchema, () => ({
       operation: AuthOperation.enable,
       secret: randomBytes(32).toString("base64url"),
     })),
-    change("AuthDisable", wire.AuthDisableRequestSchema, wire.AuthDisableResponseSchema, () => ({
+    writeMethod("AuthDisable", wire.AuthDisableRequestSchema, wire.AuthDisableResponseSchema, () => ({
       operation: AuthOperation.disable,
     })),
-    ask("AuthStatus", wire.AuthStatusRequestSchema, wire.AuthStatusResponseSchema, () => {
+    readMethod("AuthStatus", wire.AuthStatusRequestSchema, wire.AuthStatusResponseSchema, () => {
       const { isEnabled, revision } = replica.keyspace.auth;
       return { enabled: isEnabled, authRevision: BigInt(revision) };
     }),
@@ -62,14 +62,14 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
         const { auth } = replica.keyspace;
         if (!auth.isEnabled) throw etcdErrors.authNotEnabled();
         const hashed = auth.passwordOf(name);
-        const isRight = await passwords.isRight(name, password, hashed, call);
+        const isValid = await passwords.isValid(name, password, hashed, call);
         // It may have been changed while this was found out.
-        const { auth: now } = replica.keyspace;
-        if (!isRight || now.passwordOf(name) !== hashed) throw etcdErrors.authFailed();
-        return { header: view.wireHeader(), token: await access.tokens.issue(now, name, call) };
+        const { auth: currentAuth } = replica.keyspace;
+        if (!isValid || currentAuth.passwordOf(name) !== hashed) throw etcdErrors.authFailed();
+        return { header: view.wireHeader(), token: await access.tokens.issue(currentAuth, name, call) };
       },
     ),
-    change(
+    writeMethod(
       "UserAdd",
       wire.AuthUserAddRequestSchema,
       wire.AuthUserAddResponseSchema,
@@ -79,11 +79,16 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
         secret: options?.noPassword === true ? "" : await passwords.hash(password, call),
       }),
     ),
-    change("UserDelete", wire.AuthUserDeleteRequestSchema, wire.AuthUserDeleteResponseSchema, ({ name: user }) => ({
-      operation: AuthOperation.userDelete,
-      user,
-    })),
-    change(
+    writeMethod(
+      "UserDelete",
+      wire.AuthUserDeleteRequestSchema,
+      wire.AuthUserDeleteResponseSchema,
+      ({ name: user }) => ({
+        operation: AuthOperation.userDelete,
+        user,
+      }),
+    ),
+    writeMethod(
       "UserChangePassword",
       wire.AuthUserChangePasswordRequestSchema,
       wire.AuthUserChangePasswordResponseSchema,
@@ -94,27 +99,27 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
         return { operation: AuthOperation.userChangePassword, user, secret: await passwords.hash(password, call) };
       },
     ),
-    change(
+    writeMethod(
       "UserGrantRole",
       wire.AuthUserGrantRoleRequestSchema,
       wire.AuthUserGrantRoleResponseSchema,
       ({ user, role }) => ({ operation: AuthOperation.userGrantRole, user, role }),
     ),
-    change(
+    writeMethod(
       "UserRevokeRole",
       wire.AuthUserRevokeRoleRequestSchema,
       wire.AuthUserRevokeRoleResponseSchema,
       ({ name: user, role }) => ({ operation: AuthOperation.userRevokeRole, user, role }),
     ),
-    change("RoleAdd", wire.AuthRoleAddRequestSchema, wire.AuthRoleAddResponseSchema, ({ name: role }) => ({
+    writeMethod("RoleAdd", wire.AuthRoleAddRequestSchema, wire.AuthRoleAddResponseSchema, ({ name: role }) => ({
       operation: AuthOperation.roleAdd,
       role,
     })),
-    change("RoleDelete", wire.AuthRoleDeleteRequestSchema, wire.AuthRoleDeleteResponseSchema, ({ role }) => ({
+    writeMethod("RoleDelete", wire.AuthRoleDeleteRequestSchema, wire.AuthRoleDeleteResponseSchema, ({ role }) => ({
       operation: AuthOperation.roleDelete,
       role,
     })),
-    change(
+    writeMethod(
       "RoleGrantPermission",
       wire.AuthRoleGrantPermissionRequestSchema,
       wire.AuthRoleGrantPermissionResponseSchema,
@@ -130,7 +135,7 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
         return { operation: AuthOperation.roleGrantPermission, role, access: granted, ...range };
       },
     ),
-    change(
+    writeMethod(
       "RoleRevokePermission",
       wire.AuthRoleRevokePermissionRequestSchema,
       wire.AuthRoleRevokePermissionResponseSchema,
@@ -141,23 +146,23 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
         rangeEnd: byteString(rangeEnd),
       }),
     ),
-    ask("UserGet", wire.AuthUserGetRequestSchema, wire.AuthUserGetResponseSchema, ({ name }, caller) => {
-      if (caller.author !== name) caller.requireRoot();
+    readMethod("UserGet", wire.AuthUserGetRequestSchema, wire.AuthUserGetResponseSchema, ({ name }, caller) => {
+      if (caller.principal !== name) caller.requireRoot();
       return { roles: [...replica.keyspace.auth.rolesOf(name)] };
     }),
-    ask("UserList", wire.AuthUserListRequestSchema, wire.AuthUserListResponseSchema, (_, caller) => {
+    readMethod("UserList", wire.AuthUserListRequestSchema, wire.AuthUserListResponseSchema, (_, caller) => {
       caller.requireRoot();
       return { users: replica.keyspace.auth.users() };
     }),
-    ask("RoleGet", wire.AuthRoleGetRequestSchema, wire.AuthRoleGetResponseSchema, ({ role }, caller) => {
+    readMethod("RoleGet", wire.AuthRoleGetRequestSchema, wire.AuthRoleGetResponseSchema, ({ role }, caller) => {
       const { auth } = replica.keyspace;
-      if (!caller.author || !auth.rolesOf(caller.author).includes(role)) caller.requireRoot();
+      if (!caller.principal || !auth.rolesOf(caller.principal).includes(role)) caller.requireRoot();
       const perm = auth.permissionsOf(role).map(({ access: permType, key, rangeEnd }) => {
         return { permType, key: bytesOf(key), rangeEnd: bytesOf(rangeEnd) };
       });
       return { perm };
     }),
-    ask("RoleList", wire.AuthRoleListRequestSchema, wire.AuthRoleListResponseSchema, (_, caller) => {
+    readMethod("RoleList", wire.AuthRoleListRequestSchema, wire.AuthRoleListResponseSchema, (_, caller) => {
       caller.requireRoot();
       return { roles: replica.keyspace.auth.roles() };
     }),
@@ -169,6 +174,6 @@ function invalid(message: string): QuorateError {
 }
 
 /** All answers of the service have a header, which the compiler cannot know of each. */
-function headed<O extends DescMessage>(answer: object): MessageInitShape<O> {
-  return answer as MessageInitShape<O>;
+function asResponse<O extends DescMessage>(response: object): MessageInitShape<O> {
+  return response as MessageInitShape<O>;
 }

@@ -13,13 +13,13 @@ const member = { id: 9n, name: "b", peerUrls: ["http://b:2380"], clientUrls: [],
 const older: ClusterDescription = { clusterId: 1n, engine: "raft", members: [member], removed: [] };
 const current = { ...older, responder: { id: 9n, commandFormat: 2, bootstrapId: 1n, appliedIndex: 1 } };
 
-for (const [what, description, revision, code] of [
+for (const [title, description, revision, code] of [
   ["is logged when all members support it", current, 1_000n, undefined],
   ["is not logged while a member runs an older version", older, 1_000n, "UNIMPLEMENTED"],
   ["is not logged while a member's version is unknown", null, 1_000n, "UNAVAILABLE"],
   ["to 2^53 is refused", current, 2n ** 53n, "INVALID_ARGUMENT"],
 ] as const) {
-  test(`a revision bump ${what}`, async () => {
+  test(`a revision bump ${title}`, async () => {
     const clock = new SteppedClock();
     const replica = new FakeReplica(clock);
     const { methods } = createMethods(

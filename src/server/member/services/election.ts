@@ -16,14 +16,15 @@ import {
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import type { Call, Method, StreamCall } from "../grpc-listener.ts";
 import { decodeMessage, encodeMessage, errorFor, unaryMethod } from "../messages.ts";
-import type { SpaceGuard } from "../quota.ts";
+import type { QuotaGuard } from "../quota.ts";
 import { linearize, type ServiceContext } from "../service-context.ts";
-import { Line } from "./wait-queue.ts";
+import { WaitQueue } from "./wait-queue.ts";
 
-export function electionMethods(context: ServiceContext, space: SpaceGuard): Method[] {
+export function electionMethods(context: ServiceContext, space: QuotaGuard): Method[] {
   const { replica, view, access } = context;
-  const lineOf = (name: Uint8Array, call: Call): Line => new Line(context, space, name, access.callerOf(call));
-  const told = (kv: KeyValue): MessageInitShape<typeof LeaderResponseSchema> => ({
+  const waitQueueFor = (name: Uint8Array, call: Call): WaitQueue =>
+    new WaitQueue(context, space, name, access.callerOf(call));
+  const leaderResponse = (kv: KeyValue): MessageInitShape<typeof LeaderResponseSchema> => ({
     header: view.wireHeader(),
     kv: {
       key: bytesOf(kv.key),
@@ -36,22 +37,22 @@ export function electionMethods(context: ServiceContext, space: SpaceGuard): Met
   });
 
   /** Sends who leads, and each later leader or proclamation; those that were over before they could be sent are left out. */
-  const observe = (line: Line, call: StreamCall): void => {
-    let last = 0;
-    const look = (): void => {
+  const observe = (queue: WaitQueue, call: StreamCall): void => {
+    let lastSentRevision = 0;
+    const sendIfChanged = (): void => {
       if (call.cancelled || !call.writable) return;
       try {
-        const { first } = line;
-        if (first === null || first.modRevision === last) return;
-        last = first.modRevision;
-        call.write(encodeMessage(LeaderResponseSchema, told(first)));
+        const { first } = queue;
+        if (first === null || first.modRevision === lastSentRevision) return;
+        lastSentRevision = first.modRevision;
+        call.write(encodeMessage(LeaderResponseSchema, leaderResponse(first)));
       } catch (error) {
         call.end(errorFor(error));
       }
     };
-    call.onDrain(look);
-    call.onCancel(line.follow(look));
-    look();
+    call.onDrain(sendIfChanged);
+    call.onCancel(queue.subscribe(sendIfChanged));
+    sendIfChanged();
   };
 
   return [
@@ -60,8 +61,8 @@ export function electionMethods(context: ServiceContext, space: SpaceGuard): Met
       CampaignRequestSchema,
       CampaignResponseSchema,
       async ({ name, lease, value }, call) => {
-        const place = await lineOf(name, call).take(lease, byteString(value), call);
-        const leader = { name, key: bytesOf(place.key), rev: BigInt(place.revision), lease: place.lease };
+        const waiter = await waitQueueFor(name, call).acquire(lease, byteString(value), call);
+        const leader = { name, key: bytesOf(waiter.key), rev: BigInt(waiter.revision), lease: waiter.lease };
         return { header: view.wireHeader(), leader };
       },
     ),
@@ -70,24 +71,25 @@ export function electionMethods(context: ServiceContext, space: SpaceGuard): Met
       ProclaimRequestSchema,
       ProclaimResponseSchema,
       async ({ leader, value }, call) => {
-        const { name, ...place } = placeOf(leader);
-        if (!(await lineOf(name, call).proclaim(place, byteString(value)))) throw refused("election: not leader");
+        const { name, ...waiter } = parseLeaderKey(leader);
+        if (!(await waitQueueFor(name, call).proclaim(waiter, byteString(value))))
+          throw electionError("election: not leader");
         return { header: view.wireHeader() };
       },
     ),
     unaryMethod("/v3electionpb.Election/Leader", LeaderRequestSchema, LeaderResponseSchema, async ({ name }, call) => {
       await linearize(replica);
-      const { first } = lineOf(name, call);
-      if (first === null) throw refused("election: no leader");
-      return told(first);
+      const { first } = waitQueueFor(name, call);
+      if (first === null) throw electionError("election: no leader");
+      return leaderResponse(first);
     }),
     {
       kind: "serverStream",
       path: "/v3electionpb.Election/Observe",
       handle(bytes, call) {
-        const line = lineOf(decodeMessage(LeaderRequestSchema, bytes).name, call);
+        const queue = waitQueueFor(decodeMessage(LeaderRequestSchema, bytes).name, call);
         linearize(replica).then(
-          () => observe(line, call),
+          () => observe(queue, call),
           (error: unknown) => call.end(errorFor(error)),
         );
       },
@@ -97,15 +99,15 @@ export function electionMethods(context: ServiceContext, space: SpaceGuard): Met
       ResignRequestSchema,
       ResignResponseSchema,
       async ({ leader }, call) => {
-        const { name, ...place } = placeOf(leader);
-        await lineOf(name, call).leave(place);
+        const { name, ...waiter } = parseLeaderKey(leader);
+        await waitQueueFor(name, call).leave(waiter);
         return { header: view.wireHeader() };
       },
     ),
   ];
 }
 
-function placeOf(leader: LeaderKey | undefined): {
+function parseLeaderKey(leader: LeaderKey | undefined): {
   readonly name: Uint8Array;
   readonly key: string;
   readonly revision: number;
@@ -117,6 +119,6 @@ function placeOf(leader: LeaderKey | undefined): {
 }
 
 /** etcd hands on what its library says, without a status of its own. */
-function refused(text: string): QuorateError {
+function electionError(text: string): QuorateError {
   return new QuorateError("UNKNOWN", GrpcStatus.unknown, text);
 }

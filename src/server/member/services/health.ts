@@ -14,34 +14,34 @@ import { decodeMessage, encodeMessage, unaryMethod } from "../messages.ts";
 import type { ServiceContext } from "../service-context.ts";
 
 export function healthMethods({ view }: ServiceContext): Method[] {
-  const now = (): ServingStatus => (view.hasLeader ? ServingStatus.SERVING : ServingStatus.NOT_SERVING);
+  const currentStatus = (): ServingStatus => (view.hasLeader ? ServingStatus.SERVING : ServingStatus.NOT_SERVING);
   return [
     unaryMethod("/grpc.health.v1.Health/Check", HealthCheckRequestSchema, HealthCheckResponseSchema, ({ service }) => {
       if (service !== "") {
         const message = `unknown service "${service}": use "" to check the whole server`;
         throw new QuorateError("UNKNOWN_SERVICE", GrpcStatus.notFound, message);
       }
-      return { status: now() };
+      return { status: currentStatus() };
     }),
     unaryMethod("/grpc.health.v1.Health/List", HealthListRequestSchema, HealthListResponseSchema, () => ({
-      statuses: { "": { status: now() } },
+      statuses: { "": { status: currentStatus() } },
     })),
     {
       kind: "serverStream",
       path: "/grpc.health.v1.Health/Watch",
       handle(request, call) {
         const { service } = decodeMessage(HealthCheckRequestSchema, request);
-        const tell = (status: ServingStatus): void => {
+        const send = (status: ServingStatus): void => {
           call.write(encodeMessage(HealthCheckResponseSchema, { status }));
         };
-        if (service !== "") return tell(ServingStatus.SERVICE_UNKNOWN);
-        let told = now();
-        tell(told);
+        if (service !== "") return send(ServingStatus.SERVICE_UNKNOWN);
+        let lastSent = currentStatus();
+        send(lastSent);
         call.onCancel(
           view.onChange(() => {
-            if (now() === told) return;
-            told = now();
-            tell(told);
+            if (currentStatus() === lastSent) return;
+            lastSent = currentStatus();
+            send(lastSent);
           }),
         );
       },

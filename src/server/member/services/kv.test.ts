@@ -112,7 +112,7 @@ test("linearizable reads wait for the replica, serializable ones and transaction
 test("a transaction compares, and writes with one revision", async () => {
   await withServer(async ({ client }) => {
     await put(client, "a", "1");
-    const answer = await client.call(TXN, TxnRequestSchema, TxnResponseSchema, {
+    const response = await client.call(TXN, TxnRequestSchema, TxnResponseSchema, {
       compare: [{ key: bytes("a"), target: 3, result: 0, targetUnion: { case: "value", value: bytes("1") } }],
       success: [
         { request: { case: "requestPut", value: { key: bytes("a"), value: bytes("2") } } },
@@ -120,9 +120,9 @@ test("a transaction compares, and writes with one revision", async () => {
         { request: { case: "requestRange", value: { key: bytes("a"), rangeEnd: bytes("c") } } },
       ],
     });
-    assert.equal(answer.succeeded, true);
-    assert.equal(answer.header?.revision, 3n);
-    const range = answer.responses[2]?.response;
+    assert.equal(response.succeeded, true);
+    assert.equal(response.header?.revision, 3n);
+    const range = response.responses[2]?.response;
     assert.ok(range?.case === "responseRange");
     assert.deepEqual(
       range.value.kvs.map(({ modRevision }) => modRevision),
@@ -248,18 +248,18 @@ test("a range stream comes in pieces of one revision, and only the last has head
     );
     const { messages, failure } = await client.stream("/etcdserverpb.KV/RangeStream", request);
     assert.equal(failure, null);
-    const pieces = messages.map((message) => fromBinary(RangeStreamResponseSchema, message).rangeResponse);
-    assert.ok(pieces.length > 2, `${pieces.length} pieces`);
+    const chunks = messages.map((message) => fromBinary(RangeStreamResponseSchema, message).rangeResponse);
+    assert.ok(chunks.length > 2, `${chunks.length} pieces`);
     assert.equal(
-      pieces.reduce((sum, piece) => sum + (piece?.kvs.length ?? 0), 0),
+      chunks.reduce((sum, chunk) => sum + (chunk?.kvs.length ?? 0), 0),
       90,
     );
-    pieces.slice(0, -1).forEach((piece) => {
-      assert.equal(piece?.header, undefined);
-      assert.equal(piece?.count, 0n);
-      assert.equal(piece?.more, false);
+    chunks.slice(0, -1).forEach((chunk) => {
+      assert.equal(chunk?.header, undefined);
+      assert.equal(chunk?.count, 0n);
+      assert.equal(chunk?.more, false);
     });
-    const last = pieces.at(-1);
+    const last = chunks.at(-1);
     assert.deepEqual([last?.header?.revision, last?.count, last?.more], [101n, 100n, true]);
     const sorted = toBinary(
       RangeRequestSchema,
@@ -275,17 +275,17 @@ test("large answers are no more than wait for the client, however many it asks f
     async ({ client }) => {
       await put(client, "large", "x".repeat(1 << 20));
       const request = encodeRangeRequest(rangeRequest("large"));
-      const answers = await Promise.all(Array.from({ length: 40 }, () => client.raw(RANGE, request)));
-      for (const answer of answers) assert.ok(answer instanceof Uint8Array && answer.length > 1 << 20);
+      const responses = await Promise.all(Array.from({ length: 40 }, () => client.raw(RANGE, request)));
+      for (const response of responses) assert.ok(response instanceof Uint8Array && response.length > 1 << 20);
     },
     { maxUnreadBytes: 2 << 20 },
   );
 });
 
 /** Asks a server's KV/Range, and has the answers made when it says so. */
-class Asker {
-  readonly ends: (string | null)[] = [];
-  readonly turns: (() => void)[] = [];
+class RangeCaller {
+  readonly outcomes: (string | null)[] = [];
+  readonly queued: (() => void)[] = [];
   readonly replica: FakeReplica;
   readonly #clock = new ManualClock();
   readonly #range: Method;
@@ -294,7 +294,7 @@ class Asker {
     cancelled: false,
     metadata: () => null,
     onCancel: () => undefined,
-    inTurn: (run: () => void): void => void this.turns.push(run),
+    scheduleWork: (run: () => void): void => void this.queued.push(run),
   };
 
   constructor() {
@@ -303,49 +303,49 @@ class Asker {
     this.#range = methods.find(({ path }) => path === RANGE) as Method;
   }
 
-  ask(key: string, rangeEnd = ""): void {
+  range(key: string, rangeEnd = ""): void {
     const request = encodeRangeRequest(rangeRequest(key, { rangeEnd }));
     assert.equal(this.#range.kind, "unary");
     if (this.#range.kind !== "unary") return;
     this.#range.handle(request, this.#call, (error, bytes) => {
-      if (error !== null) return this.ends.push(error.code);
+      if (error !== null) return this.outcomes.push(error.code);
       const { header, result } = decodeRangeResponse(bytes);
-      return this.ends.push(`${result.kvs.map(({ value }) => value.length).join()} at ${header.revision}`);
+      return this.outcomes.push(`${result.kvs.map(({ value }) => value.length).join()} at ${header.revision}`);
     });
-    this.#clock.turn();
+    this.#clock.runImmediates();
   }
 
-  giveUp(): void {
+  cancel(): void {
     this.#call.cancelled = true;
   }
 
-  turn(): void {
-    for (const run of this.turns.splice(0)) run();
+  runQueued(): void {
+    for (const run of this.queued.splice(0)) run();
   }
 }
 
 test("a small value does not wait for its client's turn, and a large one is of the revision at which it was found", () => {
-  const asker = new Asker();
+  const caller = new RangeCaller();
   const write = (key: string, length: number): void => {
     const value = "x".repeat(length);
     const request = { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
-    asker.replica.apply(encodeCommand({ type: "put", request }));
+    caller.replica.apply(encodeCommand({ type: "put", request }));
   };
   write("large", 100_000);
   write("small", 10);
-  asker.ask("large");
-  asker.ask("a", "z");
-  asker.ask("small");
-  assert.deepEqual(asker.ends.splice(0), ["10 at 3"]);
+  caller.range("large");
+  caller.range("a", "z");
+  caller.range("small");
+  assert.deepEqual(caller.outcomes.splice(0), ["10 at 3"]);
   write("large", 100_001);
-  asker.turn();
-  assert.deepEqual(asker.ends, ["100000 at 3", "100001,10 at 4"]);
+  caller.runQueued();
+  assert.deepEqual(caller.outcomes, ["100000 at 3", "100001,10 at 4"]);
 });
 
 test("no answer is made for who has given up", () => {
-  const asker = new Asker();
-  asker.ask("a", "z");
-  asker.giveUp();
-  asker.turn();
-  assert.deepEqual(asker.ends, ["REQUEST_CANCELED"]);
+  const caller = new RangeCaller();
+  caller.range("a", "z");
+  caller.cancel();
+  caller.runQueued();
+  assert.deepEqual(caller.outcomes, ["REQUEST_CANCELED"]);
 });

@@ -25,17 +25,17 @@ import { CommandKind, encodeCommand, rawCommand } from "../../state-machine/comm
 import { type CommandResult, isReadOnly } from "../../state-machine/keyspace.ts";
 import { hasPuts } from "../../state-machine/txn.ts";
 import type { Caller } from "../access/access.ts";
-import type { Answer, Call, Method } from "../grpc-listener.ts";
+import type { Call, Method, Respond } from "../grpc-listener.ts";
 import { encoderOf } from "../kv-encoder.ts";
-import { answering, answeringInTurn, refuse } from "../messages.ts";
-import type { SpaceGuard } from "../quota.ts";
+import { refuse, respondWhenScheduled, respondWith } from "../messages.ts";
+import type { QuotaGuard } from "../quota.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { rangeStream } from "./range-stream.ts";
 
 /** A single value up to this many bytes is answered at once: that takes microseconds. */
 const SMALL_VALUE_BYTES = 64 * 1024;
 
-export function kvMethods(context: ServiceContext, space: SpaceGuard): Method[] {
+export function kvMethods(context: ServiceContext, space: QuotaGuard): Method[] {
   const { replica, view, limits, access } = context;
 
   /** Proposes a command for the caller, and answers with what `encode` makes of its result. */
@@ -43,13 +43,13 @@ export function kvMethods(context: ServiceContext, space: SpaceGuard): Method[] 
     call: Call,
     command: Uint8Array,
     type: T,
-    answer: Answer,
+    respond: Respond,
     encode: (header: ResponseHeader, result: Extract<CommandResult, { type: T }>) => Uint8Array,
   ): void => {
     replica.propose(access.callerOf(call).sign(command), (result) => {
-      if (result.type === "error") return refuse(answer, result.error);
-      answering(answer, () => {
-        if (result.type !== type) throw unexpected(type, result.type);
+      if (result.type === "error") return refuse(respond, result.error);
+      respondWith(respond, () => {
+        if (result.type !== type) throw unexpectedResultError(type, result.type);
         return encode(view.header(result.revision), result as Extract<CommandResult, { type: T }>);
       });
     });
@@ -60,9 +60,9 @@ export function kvMethods(context: ServiceContext, space: SpaceGuard): Method[] 
   };
 
   /** Runs a read: of the state as it is, or once this member has applied all that is committed by now. */
-  const read = (serializable: boolean, answer: Answer, run: () => void): void => {
+  const read = (serializable: boolean, respond: Respond, run: () => void): void => {
     if (serializable) return run();
-    replica.linearize((error) => (error === null ? run() : refuse(answer, error)));
+    replica.linearize((error) => (error === null ? run() : refuse(respond, error)));
   };
 
   const timedRange = (keyspace: typeof replica.keyspace, request: RangeRequest): RangeResult => {
@@ -77,60 +77,60 @@ export function kvMethods(context: ServiceContext, space: SpaceGuard): Method[] 
   };
 
   /** A client may ask for very much at once: that is answered in its turn, and a small value before it. */
-  const answerRange = (request: RangeRequest, caller: Caller, call: Call, answer: Answer): void => {
+  const serveRange = (request: RangeRequest, caller: Caller, call: Call, respond: Respond): void => {
     const { keyspace } = replica;
     if (request.rangeEnd !== "") {
-      return answeringInTurn(call, answer, () => {
+      return respondWhenScheduled(call, respond, () => {
         caller.requireCurrentLogin();
-        caller.read(request.key, request.rangeEnd);
+        caller.checkRead(request.key, request.rangeEnd);
         return encoderOf(call).range(view.header(keyspace.revision), timedRange(keyspace, request));
       });
     }
     let found: RangeResult;
     try {
       caller.requireCurrentLogin();
-      caller.read(request.key, "");
+      caller.checkRead(request.key, "");
       found = timedRange(keyspace, request);
     } catch (error) {
-      return refuse(answer, error);
+      return refuse(respond, error);
     }
     const header = view.header(keyspace.revision);
     const encode = (): Uint8Array => encoderOf(call).range(header, found);
-    if ((found.kvs[0]?.value.length ?? 0) <= SMALL_VALUE_BYTES) answering(answer, encode);
-    else answeringInTurn(call, answer, encode);
+    if ((found.kvs[0]?.value.length ?? 0) <= SMALL_VALUE_BYTES) respondWith(respond, encode);
+    else respondWhenScheduled(call, respond, encode);
   };
 
   return [
     {
       kind: "unary",
       path: "/etcdserverpb.KV/Range",
-      handle(bytes, call, answer) {
+      handle(bytes, call, respond) {
         const request = decodeRangeRequest(bytes);
         checkRangeRequest(request);
         const caller = access.callerOf(call);
-        read(request.serializable, answer, () => answerRange(request, caller, call, answer));
+        read(request.serializable, respond, () => serveRange(request, caller, call, respond));
       },
     },
     rangeStream(context),
     {
       kind: "unary",
       path: "/etcdserverpb.KV/Put",
-      handle(bytes, call, answer) {
+      handle(bytes, call, respond) {
         checkSize(bytes);
         checkPutRequest(decodePutForValidation(bytes));
         space.check(bytes.length);
         const command = rawCommand(CommandKind.put, bytes);
-        propose(call, command, "put", answer, (header, { result }) => encodePutResponse(header, result));
+        propose(call, command, "put", respond, (header, { result }) => encodePutResponse(header, result));
       },
     },
     {
       kind: "unary",
       path: "/etcdserverpb.KV/DeleteRange",
-      handle(bytes, call, answer) {
+      handle(bytes, call, respond) {
         checkSize(bytes);
         checkDeleteRangeRequest(decodeDeleteRangeRequest(bytes));
         const command = rawCommand(CommandKind.deleteRange, bytes);
-        propose(call, command, "deleteRange", answer, (header, { result }) =>
+        propose(call, command, "deleteRange", respond, (header, { result }) =>
           encoderOf(call).deleteRange(header, result),
         );
       },
@@ -138,17 +138,17 @@ export function kvMethods(context: ServiceContext, space: SpaceGuard): Method[] 
     {
       kind: "unary",
       path: "/etcdserverpb.KV/Txn",
-      handle(bytes, call, answer) {
+      handle(bytes, call, respond) {
         checkSize(bytes);
         const request = decodeTxnRequest(bytes);
         checkTxnRequest(request, limits.maxTxnOps);
         if (isReadOnly(request)) {
           const caller = access.callerOf(call);
-          read(readsAsItIs(request), answer, () => {
+          read(isSerializable(request), respond, () => {
             const { keyspace } = replica;
-            answeringInTurn(call, answer, () => {
+            respondWhenScheduled(call, respond, () => {
               caller.requireCurrentLogin();
-              caller.transact(request);
+              caller.checkTxn(request);
               return encoderOf(call).txn(view.header(keyspace.revision), keyspace.readTxn(request));
             });
           });
@@ -156,27 +156,31 @@ export function kvMethods(context: ServiceContext, space: SpaceGuard): Method[] 
         }
         if (hasPuts(request)) space.check(bytes.length);
         const command = rawCommand(CommandKind.txn, bytes);
-        propose(call, command, "txn", answer, (header, { result }) => encoderOf(call).txn(header, result));
+        propose(call, command, "txn", respond, (header, { result }) => encoderOf(call).txn(header, result));
       },
     },
     {
       kind: "unary",
       path: "/etcdserverpb.KV/Compact",
-      handle(bytes, call, answer) {
+      handle(bytes, call, respond) {
         const { revision } = decodeCompactionRequest(bytes);
         const command = encodeCommand({ type: "compact", revision });
-        propose(call, command, "compact", answer, (header) => encodeCompactionResponse(header));
+        propose(call, command, "compact", respond, (header) => encodeCompactionResponse(header));
       },
     },
   ];
 }
 
-function unexpected(wanted: string, got: string): QuorateError {
-  return new QuorateError("INTERNAL", GrpcStatus.internal, `a command of type ${wanted} had a result of type ${got}`);
+function unexpectedResultError(expected: string, actual: string): QuorateError {
+  return new QuorateError(
+    "INTERNAL",
+    GrpcStatus.internal,
+    `a command of type ${expected} had a result of type ${actual}`,
+  );
 }
 
 /** True if all it does is to read serializably. One without operations is not: its comparisons are reads, too. */
-function readsAsItIs({ success, failure }: TxnRequest): boolean {
+function isSerializable({ success, failure }: TxnRequest): boolean {
   const ops = [...success, ...failure];
   return ops.length > 0 && ops.every((op) => op.type === "range" && op.request.serializable);
 }

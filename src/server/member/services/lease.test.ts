@@ -106,15 +106,15 @@ test("keep-alives are answered in order, an unknown lease with 0, and the stream
       LeaseKeepAliveResponseSchema,
     );
     clock.advance(20_000);
-    const asked = [77n, 5n, 78n, 77n];
-    for (const ID of asked) stream.send({ ID });
-    const answers: [bigint, bigint][] = [];
-    for (const _ of asked) {
+    const leaseIds = [77n, 5n, 78n, 77n];
+    for (const ID of leaseIds) stream.send({ ID });
+    const responses: [bigint, bigint][] = [];
+    for (const _ of leaseIds) {
       const { ID, TTL, header } = await stream.next();
       assert.equal(header?.memberId, replica.memberId);
-      answers.push([ID, TTL]);
+      responses.push([ID, TTL]);
     }
-    assert.deepEqual(answers, [
+    assert.deepEqual(responses, [
       [77n, 30n],
       [5n, 0n],
       [78n, 60n],

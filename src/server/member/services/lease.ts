@@ -22,15 +22,15 @@ import { LEASE_BYTES } from "../../state-machine/leases.ts";
 import { subjectFields } from "../access/audit-fields.ts";
 import type { BidiCall, Method } from "../grpc-listener.ts";
 import { errorFor, unaryMethod } from "../messages.ts";
-import type { SpaceGuard } from "../quota.ts";
+import type { QuotaGuard } from "../quota.ts";
 import { execute, linearize, type ServiceContext } from "../service-context.ts";
 
 /** Seconds; etcd's limit. */
 const MAX_TTL = 9_000_000_000n;
 /** Renewals of one stream that wait for the leader at once; more are not read until some are answered. */
-const MAX_RENEWALS_UNDER_WAY = 256;
+const MAX_RENEWALS_IN_FLIGHT = 256;
 
-export function leaseMethods(context: ServiceContext, space: SpaceGuard): Method[] {
+export function leaseMethods(context: ServiceContext, space: QuotaGuard): Method[] {
   const { replica, view, random, limits, access } = context;
   return [
     unaryMethod(
@@ -77,7 +77,7 @@ export function leaseMethods(context: ServiceContext, space: SpaceGuard): Method
         if (time === null) return { header: view.wireHeader(), ID, TTL: -1n };
         if (keys) {
           await linearize(replica);
-          access.callerOf(call).readLease(ID);
+          access.callerOf(call).checkReadLease(ID);
         }
         return {
           header: view.wireHeader(),
@@ -96,7 +96,7 @@ export function leaseMethods(context: ServiceContext, space: SpaceGuard): Method
         await linearize(replica);
         const leases = Array.from(replica.keyspace.leases.list(), ({ id }) => ({ ID: id }));
         const caller = access.callerOf(call);
-        for (const { ID } of leases) caller.readLease(ID);
+        for (const { ID } of leases) caller.checkReadLease(ID);
         return { header: view.wireHeader(), leases };
       },
     ),
@@ -105,34 +105,34 @@ export function leaseMethods(context: ServiceContext, space: SpaceGuard): Method
 
 /** Renews leases as long as the client asks, and answers in the order of its questions. */
 function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiCall): void {
-  let underWay = 0;
+  let inFlight = 0;
   let clientDone = false;
-  let last: Promise<void> | null = null;
-  const flow = (): void => {
-    if (underWay < MAX_RENEWALS_UNDER_WAY && call.writable) call.resume();
+  let lastResponse: Promise<void> | null = null;
+  const updateFlowControl = (): void => {
+    if (inFlight < MAX_RENEWALS_IN_FLIGHT && call.writable) call.resume();
     else call.pause();
   };
   const respond = async (header: ResponseHeader, id: LeaseId, renewed: Promise<number>): Promise<void> => {
     try {
-      if (underWay > 1) {
+      if (inFlight > 1) {
         // It may fail before it is awaited.
         renewed.catch(() => undefined);
-        await last;
+        await lastResponse;
       }
       // An unknown or expired lease is no error of the stream, which may keep others alive: its time to live is 0.
       call.write(encodeKeepAliveResponse(header, id, await renewed));
     } catch (error) {
       return call.end(errorFor(error));
     }
-    underWay -= 1;
-    if (clientDone && underWay === 0) call.end();
-    else flow();
+    inFlight -= 1;
+    if (clientDone && inFlight === 0) call.end();
+    else updateFlowControl();
   };
   const authorize = (id: LeaseId): void => {
     const caller = access.callerOf(call);
     caller.requireCurrentLoginForLease(id);
     // Renewing a lease takes the same permissions as revoking it.
-    caller.do({ type: "leaseRevoke", id });
+    caller.checkCommand({ type: "leaseRevoke", id });
   };
   const deny = (id: LeaseId, error: unknown): void => {
     audit?.record(call, subjectFields({ lease: id }), errorFor(error));
@@ -161,15 +161,15 @@ function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiC
     } catch (error) {
       return deny(id, error);
     }
-    underWay += 1;
-    flow();
+    inFlight += 1;
+    updateFlowControl();
     // The header is from before the renewal: a renewal changes no revision.
     const header = view.header(replica.keyspace.revision);
-    last = respond(header, id, replica.auth.isEnabled ? catchUpAndRenew(id) : renew(id));
+    lastResponse = respond(header, id, replica.auth.isEnabled ? catchUpAndRenew(id) : renew(id));
   });
-  call.onDrain(flow);
+  call.onDrain(updateFlowControl);
   call.onEnd(() => {
     clientDone = true;
-    if (underWay === 0) call.end();
+    if (inFlight === 0) call.end();
   });
 }

@@ -108,17 +108,17 @@ test("when the member stops, who waits for a lock leaves the line, and is sent e
     const { replica, server, address } = harness;
     grant(replica, 1n, 2n, 3n);
     await lock(harness, 1n);
-    const places = (lease: bigint): number => [...replica.keyspace.leases.keys(lease)].length;
+    const keyCount = (lease: bigint): number => [...replica.keyspace.leases.keys(lease)].length;
     const refused = assert.rejects(lock(harness, 2n), /: 14 etcdserver: server stopped/);
     const body = JSON.stringify({ name: Buffer.from(name).toString("base64"), lease: "3" });
     const json = fetch(`http://${address.host}:${address.port}/v3/lock/lock`, { method: "POST", body });
-    while (places(2n) + places(3n) < 2) await new Promise((resolve) => setImmediate(resolve));
+    while (keyCount(2n) + keyCount(3n) < 2) await new Promise((resolve) => setImmediate(resolve));
     const closed = server.close();
     await refused;
     assert.equal((await json).status, 503);
     harness.client.close();
     await closed;
-    assert.deepEqual([places(1n), places(2n), places(3n)], [1, 0, 0]);
+    assert.deepEqual([keyCount(1n), keyCount(2n), keyCount(3n)], [1, 0, 0]);
   });
 });
 
@@ -135,8 +135,8 @@ test("an election: campaign, proclaim, observe, resign", async () => {
       });
     const leader = async (): Promise<string> =>
       text((await client.call(`${path}/Leader`, LeaderRequestSchema, LeaderResponseSchema, { name })).kv?.value);
-    const nobody = await client.failure(`${path}/Leader`, LeaderRequestSchema, { name });
-    assert.deepEqual(nobody, { code: 2, details: "election: no leader" });
+    const noLeader = await client.failure(`${path}/Leader`, LeaderRequestSchema, { name });
+    assert.deepEqual(noLeader, { code: 2, details: "election: no leader" });
 
     const observed = client.open(`${path}/Observe`, LeaderRequestSchema, LeaderResponseSchema);
     observed.send({ name });
@@ -177,8 +177,8 @@ test("a proclamation keeps the key on its lease, and makes none", async () => {
     const proclamation = { leader: { name, key, rev }, value: bytes("two") };
     await client.call(`${path}/Proclaim`, ProclaimRequestSchema, ProclaimResponseSchema, proclamation);
     replica.apply(encodeCommand({ type: "leaseRevoke", id: 1n }));
-    const nobody = await client.failure(`${path}/Leader`, LeaderRequestSchema, { name });
-    assert.deepEqual(nobody, { code: 2, details: "election: no leader" });
+    const noLeader = await client.failure(`${path}/Leader`, LeaderRequestSchema, { name });
+    assert.deepEqual(noLeader, { code: 2, details: "election: no leader" });
     const withoutRevision = { leader: { name, key }, value: bytes("three") };
     const refused = await client.failure(`${path}/Proclaim`, ProclaimRequestSchema, withoutRevision);
     assert.deepEqual(refused, { code: 2, details: "election: not leader" });

@@ -11,15 +11,15 @@ import { checkDeleteRangeRequest } from "../../state-machine/check.ts";
 import { encodeCommand } from "../../state-machine/command.ts";
 import type { Method } from "../grpc-listener.ts";
 import { unaryMethod } from "../messages.ts";
-import type { SpaceGuard } from "../quota.ts";
+import type { QuotaGuard } from "../quota.ts";
 import { execute, type ServiceContext } from "../service-context.ts";
-import { Line } from "./wait-queue.ts";
+import { WaitQueue } from "./wait-queue.ts";
 
-export function lockMethods(context: ServiceContext, space: SpaceGuard): Method[] {
+export function lockMethods(context: ServiceContext, space: QuotaGuard): Method[] {
   const { view, access } = context;
   return [
     unaryMethod("/v3lockpb.Lock/Lock", LockRequestSchema, LockResponseSchema, async ({ name, lease }, call) => {
-      const { key } = await new Line(context, space, name, access.callerOf(call)).take(lease, "", call);
+      const { key } = await new WaitQueue(context, space, name, access.callerOf(call)).acquire(lease, "", call);
       return { header: view.wireHeader(), key: bytesOf(key) };
     }),
     unaryMethod("/v3lockpb.Lock/Unlock", UnlockRequestSchema, UnlockResponseSchema, async ({ key }, call) => {

@@ -56,7 +56,7 @@ test("status: a version that clients parse, sizes, indexes, and what is wrong", 
     const counted = BigInt(replica.keyspace.liveBytes);
     assert.deepEqual([status.dbSize, status.dbSizeInUse], [counted, counted], "the quota does not count history");
     replica.apply(encodeCommand({ type: "alarm", action: "activate", memberId: 5n, alarm: 1 }));
-    replica.become({ leader: 0n });
+    replica.setStatus({ leader: 0n });
     const ill = await client.call(STATUS, StatusRequestSchema, StatusResponseSchema, {});
     assert.deepEqual(ill.errors, ["etcdserver: no leader", "memberID:5 alarm:NOSPACE "]);
   });
@@ -64,21 +64,21 @@ test("status: a version that clients parse, sizes, indexes, and what is wrong", 
 
 test("alarms are listed, raised and taken back", async () => {
   await withServer(async ({ client }) => {
-    const ask = async (action: number, memberID: bigint, alarm: number): Promise<[bigint, number][]> => {
-      const answer = await client.call(ALARM, AlarmRequestSchema, AlarmResponseSchema, {
+    const callAlarm = async (action: number, memberID: bigint, alarm: number): Promise<[bigint, number][]> => {
+      const response = await client.call(ALARM, AlarmRequestSchema, AlarmResponseSchema, {
         action: action as never,
         memberID,
         alarm: alarm as never,
       });
-      return answer.alarms.map((one) => [one.memberID, one.alarm]);
+      return response.alarms.map((one) => [one.memberID, one.alarm]);
     };
-    assert.deepEqual(await ask(0, 0n, 0), []);
-    assert.deepEqual(await ask(1, 4n, 2), [[4n, 2]]);
-    assert.deepEqual(await ask(0, 0n, 0), [[4n, 2]]);
-    assert.deepEqual(await ask(0, 0n, 1), []);
-    assert.deepEqual(await ask(2, 9n, 2), []);
-    assert.deepEqual(await ask(2, 4n, 2), [[4n, 2]]);
-    assert.deepEqual(await ask(0, 0n, 0), []);
+    assert.deepEqual(await callAlarm(0, 0n, 0), []);
+    assert.deepEqual(await callAlarm(1, 4n, 2), [[4n, 2]]);
+    assert.deepEqual(await callAlarm(0, 0n, 0), [[4n, 2]]);
+    assert.deepEqual(await callAlarm(0, 0n, 1), []);
+    assert.deepEqual(await callAlarm(2, 9n, 2), []);
+    assert.deepEqual(await callAlarm(2, 4n, 2), [[4n, 2]]);
+    assert.deepEqual(await callAlarm(0, 0n, 0), []);
     const unknown = await client.failure(ALARM, AlarmRequestSchema, { action: 8 as never });
     assert.deepEqual(
       [unknown.code, unknown.details],
@@ -115,18 +115,18 @@ test("leadership moves to a voter, and only from the leader; defragmenting is no
           details: "etcdserver: bad leader transferee",
         });
       }
-      replica.become({ leader: 2n });
+      replica.setStatus({ leader: 2n });
       assert.deepEqual(await client.failure(MOVE, MoveLeaderRequestSchema, { targetID: 2n }), {
         code: 9,
         details: "etcdserver: not leader",
       });
-      const answer = await client.call(
+      const response = await client.call(
         "/etcdserverpb.Maintenance/Defragment",
         DefragmentRequestSchema,
         DefragmentResponseSchema,
         {},
       );
-      assert.equal(answer.header, undefined);
+      assert.equal(response.header, undefined);
     },
     {},
     [voter, learner],
@@ -150,23 +150,23 @@ test("what is not there yet says so in words; authentication is not enabled", as
 test("gRPC health follows the leader", async () => {
   await withServer(async ({ client, replica }) => {
     const check = async (): Promise<number> => {
-      const answer = await client.call(
+      const response = await client.call(
         "/grpc.health.v1.Health/Check",
         HealthCheckRequestSchema,
         HealthCheckResponseSchema,
         {},
       );
-      return answer.status;
+      return response.status;
     };
     const watch = client.open("/grpc.health.v1.Health/Watch", HealthCheckRequestSchema, HealthCheckResponseSchema);
     watch.send({});
     watch.call.end();
     assert.equal(await check(), 1);
     assert.equal((await watch.next()).status, 1);
-    replica.become({ leader: 0n });
+    replica.setStatus({ leader: 0n });
     assert.equal(await check(), 2);
     assert.equal((await watch.next()).status, 2);
-    replica.become({ leader: 2n });
+    replica.setStatus({ leader: 2n });
     assert.equal((await watch.next()).status, 1);
     const list = await client.call(
       "/grpc.health.v1.Health/List",
@@ -183,7 +183,7 @@ test("gRPC health follows the leader", async () => {
 
 test("a member that has lost data and has no leader sends no snapshot", async (t) => {
   await withServer(async ({ client, replica }) => {
-    replica.become({ leader: 0n });
+    replica.setStatus({ leader: 0n });
     const status = replica.status();
     t.mock.method(replica, "status", () => ({ ...status, engine: { ...status.engine, untrusted: true } }));
     const download = client.open("/etcdserverpb.Maintenance/Snapshot", SnapshotRequestSchema, SnapshotResponseSchema);

@@ -63,27 +63,27 @@ export function maintenanceMethods(context: ServiceContext, options: SnapshotOpt
       AlarmResponseSchema,
       async ({ action, memberID, alarm }, call) => {
         const list = (): ActiveAlarm[] => replica.keyspace.alarms.list();
-        const answer = (alarms: readonly ActiveAlarm[]): MessageInitShape<typeof AlarmResponseSchema> => ({
+        const alarmResponse = (alarms: readonly ActiveAlarm[]): MessageInitShape<typeof AlarmResponseSchema> => ({
           header: view.wireHeader(),
-          alarms: alarms.map((one) => ({ memberID: one.memberId, alarm: one.alarm as WireAlarm })),
+          alarms: alarms.map((active) => ({ memberID: active.memberId, alarm: active.alarm as WireAlarm })),
         });
         await linearize(replica);
         if (action === AlarmAction.GET) {
-          return answer(list().filter((one) => alarm === AlarmType.none || one.alarm === alarm));
+          return alarmResponse(list().filter((active) => alarm === AlarmType.none || active.alarm === alarm));
         }
         if (action !== AlarmAction.ACTIVATE && action !== AlarmAction.DEACTIVATE) {
           const message = `alarm action ${action} is unknown: use 0 (GET), 1 (ACTIVATE) or 2 (DEACTIVATE)`;
           throw new QuorateError("UNKNOWN_ALARM_ACTION", GrpcStatus.invalidArgument, message);
         }
         const activate = action === AlarmAction.ACTIVATE;
-        const before = list().some((one) => one.memberId === memberID && one.alarm === alarm);
-        if (alarm === AlarmType.none || before === activate) {
-          return answer(before ? [{ memberId: memberID, alarm }] : []);
+        const wasActive = list().some((active) => active.memberId === memberID && active.alarm === alarm);
+        if (alarm === AlarmType.none || wasActive === activate) {
+          return alarmResponse(wasActive ? [{ memberId: memberID, alarm }] : []);
         }
-        const verb = activate ? "activate" : "deactivate";
-        const command = encodeCommand({ type: "alarm", action: verb, memberId: memberID, alarm });
+        const actionName = activate ? "activate" : "deactivate";
+        const command = encodeCommand({ type: "alarm", action: actionName, memberId: memberID, alarm });
         await execute(replica, access.callerOf(call).sign(command));
-        return answer([{ memberId: memberID, alarm }]);
+        return alarmResponse([{ memberId: memberID, alarm }]);
       },
     ),
     unaryMethod(
@@ -91,7 +91,7 @@ export function maintenanceMethods(context: ServiceContext, options: SnapshotOpt
       HashKVRequestSchema,
       HashKVResponseSchema,
       async ({ revision }, call) => {
-        const found = await hashing.of(Number(revision), call);
+        const found = await hashing.hashAt(Number(revision), call);
         return {
           header: view.wireHeader(),
           hash: found.hash,
@@ -101,7 +101,7 @@ export function maintenanceMethods(context: ServiceContext, options: SnapshotOpt
       },
     ),
     unaryMethod("/etcdserverpb.Maintenance/Hash", HashRequestSchema, HashResponseSchema, async (_, call) => {
-      const found = await hashing.of(0, call);
+      const found = await hashing.hashAt(0, call);
       return { header: view.wireHeader(found.hashRevision), hash: found.hash };
     }),
     // There are no holes to close: memory is taken and given back by the key, and history goes by compaction.

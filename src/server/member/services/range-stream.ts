@@ -13,7 +13,7 @@ import { errorFor } from "../messages.ts";
 import type { ServiceContext } from "../service-context.ts";
 
 /** Bytes of keys and values in one piece. */
-const PIECE_BYTES = 256 * 1024;
+const CHUNK_BYTES = 256 * 1024;
 
 export function rangeStream(context: ServiceContext): Method {
   return {
@@ -36,34 +36,34 @@ export function rangeStream(context: ServiceContext): Method {
 function send({ replica, view, clock }: ServiceContext, request: RangeRequest, call: StreamCall, caller: Caller): void {
   const { keyspace } = replica;
   const { revision } = keyspace;
-  let pieces: Iterator<RangeResult, void>;
+  let chunks: Iterator<RangeResult, void>;
   // A piece is sent when it is known whether another one follows.
-  let held: RangeResult | null = null;
-  const go = (): void => {
+  let buffered: RangeResult | null = null;
+  const sendNext = (): void => {
     if (call.cancelled) return;
     try {
-      const next = pieces.next();
+      const next = chunks.next();
       if (next.done === true) {
-        if (held !== null) call.write(encodeRangeStreamResponse(view.header(revision), held));
+        if (buffered !== null) call.write(encodeRangeStreamResponse(view.header(revision), buffered));
         call.end();
         return;
       }
-      const writable = held === null || call.write(encodeRangeStreamResponse(null, held));
-      held = next.value;
-      if (writable) clock.soon(goOn);
+      const writable = buffered === null || call.write(encodeRangeStreamResponse(null, buffered));
+      buffered = next.value;
+      if (writable) clock.soon(scheduleNext);
     } catch (error) {
       call.end(errorFor(error));
     }
   };
-  const goOn = (): void => call.inTurn(go);
+  const scheduleNext = (): void => call.scheduleWork(sendNext);
   try {
     caller.requireCurrentLogin();
-    caller.read(request.key, request.rangeEnd);
-    pieces = keyspace.pages(request, PIECE_BYTES);
+    caller.checkRead(request.key, request.rangeEnd);
+    chunks = keyspace.pages(request, CHUNK_BYTES);
   } catch (error) {
     call.end(errorFor(error));
     return;
   }
-  call.onDrain(goOn);
-  goOn();
+  call.onDrain(scheduleNext);
+  scheduleNext();
 }

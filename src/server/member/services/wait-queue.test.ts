@@ -8,26 +8,26 @@ import type { CommandResult } from "../../state-machine/keyspace.ts";
 import { Access } from "../access/access.ts";
 import { ClusterView } from "../cluster-view.ts";
 import type { Call } from "../grpc-listener.ts";
-import { SpaceGuard } from "../quota.ts";
+import { QuotaGuard } from "../quota.ts";
 import { execute } from "../service-context.ts";
 import { FakeReplica } from "../testing/fake-replica.ts";
 import { SteppedClock } from "../testing/harness.ts";
-import { Line, type Place } from "./wait-queue.ts";
+import { type WaiterKey, WaitQueue } from "./wait-queue.ts";
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-const turns = async (): Promise<void> => {
-  for (let count = 0; count < 20; count++) await turn();
+const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const settle = async (): Promise<void> => {
+  for (let count = 0; count < 20; count++) await nextIteration();
 };
 
 /** Members that share a log. One that is cut off hears and says nothing until it is back. */
 class Member extends FakeReplica {
-  readonly line: Line;
+  readonly queue: WaitQueue;
   readonly #log: Uint8Array[];
   readonly #others: Member[];
   /** What it proposes is answered with a time-out, and made when this is called. */
-  late: (() => void) | null = null;
-  #heard = 0;
-  #unsaid: (() => void)[] | null = null;
+  commitLate: (() => void) | null = null;
+  #appliedCount = 0;
+  #delayed: (() => void)[] | null = null;
 
   constructor(clock: SteppedClock, log: Uint8Array[], others: Member[]) {
     super(clock);
@@ -45,92 +45,92 @@ class Member extends FakeReplica {
     const stopping = new AbortController().signal;
     const access = new Access(this, clock);
     const context = { replica: this, view: new ClusterView(this), clock, random, limits, access, stopping };
-    this.line = new Line(
+    this.queue = new WaitQueue(
       context,
-      new SpaceGuard(this, 0),
+      new QuotaGuard(this, 0),
       new TextEncoder().encode("door"),
       access.callerOf(new Caller()),
     );
   }
 
   /** Applies the next entries that it has not heard of. */
-  hear(count = Number.POSITIVE_INFINITY): CommandResult | null {
+  applyLog(count = Number.POSITIVE_INFINITY): CommandResult | null {
     let result: CommandResult | null = null;
-    for (const command of this.#log.slice(this.#heard, this.#heard + count)) {
-      this.#heard++;
+    for (const command of this.#log.slice(this.#appliedCount, this.#appliedCount + count)) {
+      this.#appliedCount++;
       result = this.apply(command);
     }
     return result;
   }
 
   override propose(command: Uint8Array, done: (result: CommandResult) => void, options?: ProposeOptions): void {
-    if (this.late !== null) {
-      this.late = () => this.propose(command, options?.late ?? (() => undefined));
+    if (this.commitLate !== null) {
+      this.commitLate = () => this.propose(command, options?.late ?? (() => undefined));
       return done({ type: "error", revision: 0, error: etcdErrors.timeout() });
     }
-    this.#say(() => {
+    this.#send(() => {
       if (this.failWith !== null) return done({ type: "error", revision: 0, error: this.failWith });
       this.#log.push(command);
-      const result = this.hear();
-      for (const other of this.#others) if (other.#unsaid === null) other.hear();
+      const result = this.applyLog();
+      for (const other of this.#others) if (other.#delayed === null) other.applyLog();
       if (result !== null) done(result);
     });
   }
 
   override linearize(done: (error: null) => void): void {
-    this.#say(() => done(null));
+    this.#send(() => done(null));
   }
 
-  cutOff(): void {
-    this.#unsaid = [];
+  partition(): void {
+    this.#delayed = [];
   }
 
-  comeBack(): void {
-    const unsaid = this.#unsaid ?? [];
-    this.#unsaid = null;
-    this.hear();
-    for (const say of unsaid) say();
+  reconnect(): void {
+    const delayed = this.#delayed ?? [];
+    this.#delayed = null;
+    this.applyLog();
+    for (const action of delayed) action();
   }
 
-  #say(say: () => void): void {
-    if (this.#unsaid === null) setImmediate(say);
-    else this.#unsaid.push(say);
+  #send(action: () => void): void {
+    if (this.#delayed === null) setImmediate(action);
+    else this.#delayed.push(action);
   }
 }
 
 class Caller implements Call {
   readonly path = "";
   cancelled = false;
-  readonly #handles: (() => void)[] = [];
+  readonly #cancelHandlers: (() => void)[] = [];
 
   metadata(): null {
     return null;
   }
 
-  inTurn(run: () => void): void {
+  scheduleWork(run: () => void): void {
     run();
   }
 
   onCancel(handle: () => void): void {
-    this.#handles.push(handle);
+    this.#cancelHandlers.push(handle);
   }
 
-  giveUp(): void {
+  cancel(): void {
     this.cancelled = true;
-    for (const handle of this.#handles) handle();
+    for (const handle of this.#cancelHandlers) handle();
   }
 }
 
 /** A call for the lock, and what has become of it. */
-class Taking extends Caller {
-  place: Place | null = null;
+class LockCall extends Caller {
+  acquired: WaiterKey | null = null;
   error: Error | null = null;
 
-  constructor({ line }: Member, lease: LeaseId) {
+  constructor({ queue }: Member, lease: LeaseId) {
     super();
-    line.take(lease, "", this).then(
-      (place) => {
-        this.place = place;
+    queue.acquire(lease, "", this).then(
+      (acquired) => {
+        this.acquired = acquired;
       },
       (error: Error) => {
         this.error = error;
@@ -139,185 +139,185 @@ class Taking extends Caller {
   }
 }
 
-interface Scene {
+interface Fixture {
   readonly clock: SteppedClock;
   readonly a: Member;
   readonly b: Member;
   /** Of lease 1, which has the lock. */
-  readonly held: Place;
+  readonly held: WaiterKey;
 }
 
 /** Two members, leases 1 to 4, and 1 has the lock. */
-async function scene(): Promise<Scene> {
+async function setUp(): Promise<Fixture> {
   const clock = new SteppedClock();
   const log: Uint8Array[] = [];
   const members: Member[] = [];
   const [a, b] = [new Member(clock, log, members), new Member(clock, log, members)];
   members.push(a, b);
   for (const id of [1n, 2n, 3n, 4n]) await execute(b, encodeCommand({ type: "leaseGrant", id, ttl: 60 }));
-  const held = await b.line.take(1n, "", new Caller());
+  const held = await b.queue.acquire(1n, "", new Caller());
   return { clock, a, b, held };
 }
 
-const stands = ({ keyspace }: Member, lease: LeaseId): boolean => [...keyspace.leases.keys(lease)].length > 0;
+const hasKey = ({ keyspace }: Member, lease: LeaseId): boolean => [...keyspace.leases.keys(lease)].length > 0;
 
 test("a caller that comes again at another member keeps its place, whatever the first one does later", async () => {
-  const { a, b, held } = await scene();
-  const first = new Taking(a, 2n);
-  await turns();
-  a.cutOff();
-  first.giveUp();
-  const again = new Taking(b, 2n);
-  const next = new Taking(b, 3n);
-  await turns();
-  await b.line.leave(held);
-  await turns();
-  assert.ok(again.place !== null);
-  a.comeBack();
-  await turns();
-  assert.ok(stands(b, 2n), "who has the lock has it still");
-  assert.deepEqual([next.place, next.error], [null, null]);
-  await b.line.leave(again.place);
-  await turns();
-  assert.ok(next.place !== null);
+  const { a, b, held } = await setUp();
+  const first = new LockCall(a, 2n);
+  await settle();
+  a.partition();
+  first.cancel();
+  const again = new LockCall(b, 2n);
+  const next = new LockCall(b, 3n);
+  await settle();
+  await b.queue.leave(held);
+  await settle();
+  assert.ok(again.acquired !== null);
+  a.reconnect();
+  await settle();
+  assert.ok(hasKey(b, 2n), "who has the lock has it still");
+  assert.deepEqual([next.acquired, next.error], [null, null]);
+  await b.queue.leave(again.acquired);
+  await settle();
+  assert.ok(next.acquired !== null);
 });
 
 test("a call that came too late to be heard takes no place from the next one", async () => {
-  const { a, b, held } = await scene();
-  a.cutOff();
-  const first = new Taking(a, 2n);
-  first.giveUp();
-  const again = new Taking(b, 2n);
-  await turns();
-  a.comeBack();
-  await turns();
-  await b.line.leave(held);
-  await turns();
-  assert.ok(again.place !== null);
+  const { a, b, held } = await setUp();
+  a.partition();
+  const first = new LockCall(a, 2n);
+  first.cancel();
+  const again = new LockCall(b, 2n);
+  await settle();
+  a.reconnect();
+  await settle();
+  await b.queue.leave(held);
+  await settle();
+  assert.ok(again.acquired !== null);
   assert.match(first.error?.message ?? "", /the client canceled the request/);
 });
 
 test("a place that a dead member left behind goes with the call that found it", async () => {
-  const { a, b, held } = await scene();
-  new Taking(a, 2n);
-  await turns();
-  a.cutOff();
-  const again = new Taking(b, 2n);
-  const next = new Taking(b, 3n);
-  await turns();
-  again.giveUp();
-  await turns();
-  assert.equal(stands(b, 2n), false);
-  await b.line.leave(held);
-  await turns();
-  assert.ok(next.place !== null);
+  const { a, b, held } = await setUp();
+  new LockCall(a, 2n);
+  await settle();
+  a.partition();
+  const again = new LockCall(b, 2n);
+  const next = new LockCall(b, 3n);
+  await settle();
+  again.cancel();
+  await settle();
+  assert.equal(hasKey(b, 2n), false);
+  await b.queue.leave(held);
+  await settle();
+  assert.ok(next.acquired !== null);
 });
 
 test("who gives up and comes again at once waits in line", async () => {
-  const { b, held } = await scene();
-  const first = new Taking(b, 2n);
-  await turns();
-  first.giveUp();
-  const again = new Taking(b, 2n);
-  await turns();
-  assert.deepEqual([again.place, again.error], [null, null]);
-  await b.line.leave(held);
-  await turns();
-  assert.ok(again.place !== null);
+  const { b, held } = await setUp();
+  const first = new LockCall(b, 2n);
+  await settle();
+  first.cancel();
+  const again = new LockCall(b, 2n);
+  await settle();
+  assert.deepEqual([again.acquired, again.error], [null, null]);
+  await b.queue.leave(held);
+  await settle();
+  assert.ok(again.acquired !== null);
 });
 
 test("two calls of one lease have the lock together, and neither takes it from the other by giving up", async () => {
-  const { a, b, held } = await scene();
-  const one = new Taking(b, 2n);
-  await turns();
-  const two = new Taking(a, 2n);
-  await turns();
-  a.cutOff();
-  two.giveUp();
-  await b.line.leave(held);
-  await turns();
-  assert.ok(one.place !== null);
-  a.comeBack();
-  await turns();
-  assert.ok(stands(b, 2n), "what was written late is not taken for the newest");
+  const { a, b, held } = await setUp();
+  const one = new LockCall(b, 2n);
+  await settle();
+  const two = new LockCall(a, 2n);
+  await settle();
+  a.partition();
+  two.cancel();
+  await b.queue.leave(held);
+  await settle();
+  assert.ok(one.acquired !== null);
+  a.reconnect();
+  await settle();
+  assert.ok(hasKey(b, 2n), "what was written late is not taken for the newest");
 
-  const [three, four] = [new Taking(a, 3n), new Taking(b, 3n)];
-  await turns();
-  await b.line.leave(one.place);
-  await turns();
-  assert.ok(three.place !== null && four.place !== null);
-  new Taking(a, 3n).giveUp();
-  await turns();
-  assert.ok(stands(b, 3n), "a lock that was had before is not given up");
+  const [three, four] = [new LockCall(a, 3n), new LockCall(b, 3n)];
+  await settle();
+  await b.queue.leave(one.acquired);
+  await settle();
+  assert.ok(three.acquired !== null && four.acquired !== null);
+  new LockCall(a, 3n).cancel();
+  await settle();
+  assert.ok(hasKey(b, 3n), "a lock that was had before is not given up");
 });
 
 test("a member that is cut off tells nobody of a lock that is lost already", async () => {
-  const { a, b, held } = await scene();
-  const waiting = new Taking(a, 2n);
-  const next = new Taking(b, 3n);
-  await turns();
-  a.cutOff();
-  await b.line.leave(held);
+  const { a, b, held } = await setUp();
+  const waiting = new LockCall(a, 2n);
+  const next = new LockCall(b, 3n);
+  await settle();
+  a.partition();
+  await b.queue.leave(held);
   await execute(b, encodeCommand({ type: "leaseRevoke", id: 2n }));
-  await turns();
-  assert.ok(next.place !== null);
-  a.hear(1);
-  await turns();
-  assert.equal(waiting.place, null);
-  a.comeBack();
-  await turns();
+  await settle();
+  assert.ok(next.acquired !== null);
+  a.applyLog(1);
+  await settle();
+  assert.equal(waiting.acquired, null);
+  a.reconnect();
+  await settle();
   assert.match(waiting.error?.message ?? "", /^mutex: session is expired$/);
 });
 
 test("who loses its place hears of it while others are still before it", async () => {
-  const { b } = await scene();
-  const waiting = new Taking(b, 2n);
-  await turns();
+  const { b } = await setUp();
+  const waiting = new LockCall(b, 2n);
+  await settle();
   await execute(b, encodeCommand({ type: "leaseRevoke", id: 2n }));
-  await turns();
+  await settle();
   assert.match(waiting.error?.message ?? "", /^mutex: session is expired$/);
 });
 
 test("a place that can't be left while there is no leader is left later", async () => {
-  const { b, clock } = await scene();
-  const waiting = new Taking(b, 2n);
-  await turns();
+  const { b, clock } = await setUp();
+  const waiting = new LockCall(b, 2n);
+  await settle();
   b.failWith = etcdErrors.noLeader();
-  waiting.giveUp();
-  await turns();
-  assert.ok(stands(b, 2n));
+  waiting.cancel();
+  await settle();
+  assert.ok(hasKey(b, 2n));
   b.failWith = null;
   clock.advance(1_000);
-  await turns();
-  assert.equal(stands(b, 2n), false);
+  await settle();
+  assert.equal(hasKey(b, 2n), false);
 });
 
 test("a call that took too long leaves no place behind, nor takes one from another call", async () => {
-  const { a, b, held } = await scene();
-  for (const comesAgain of [false, true]) {
-    a.late = () => undefined;
-    const first = new Taking(a, 2n);
-    await turns();
+  const { a, b, held } = await setUp();
+  for (const retries of [false, true]) {
+    a.commitLate = () => undefined;
+    const first = new LockCall(a, 2n);
+    await settle();
     assert.match(first.error?.message ?? "", /request timed out/);
-    const again = comesAgain ? new Taking(b, 2n) : null;
-    const write = a.late;
-    a.late = null;
+    const again = retries ? new LockCall(b, 2n) : null;
+    const write = a.commitLate;
+    a.commitLate = null;
     write();
-    await turns();
-    assert.equal(stands(b, 2n), comesAgain);
-    again?.giveUp();
-    await turns();
+    await settle();
+    assert.equal(hasKey(b, 2n), retries);
+    again?.cancel();
+    await settle();
   }
-  await b.line.leave(held);
-  const next = new Taking(b, 3n);
-  await turns();
-  assert.ok(next.place !== null);
-  a.late = () => undefined;
-  new Taking(a, 3n);
-  await turns();
-  const write = a.late;
-  a.late = null;
+  await b.queue.leave(held);
+  const next = new LockCall(b, 3n);
+  await settle();
+  assert.ok(next.acquired !== null);
+  a.commitLate = () => undefined;
+  new LockCall(a, 3n);
+  await settle();
+  const write = a.commitLate;
+  a.commitLate = null;
   write();
-  await turns();
-  assert.ok(stands(b, 3n), "who has the lock has it still");
+  await settle();
+  assert.ok(hasKey(b, 3n), "who has the lock has it still");
 });

@@ -37,18 +37,18 @@ import { LEASE_BYTES } from "../../state-machine/leases.ts";
 import type { Watcher } from "../../state-machine/watch.ts";
 import type { Caller } from "../access/access.ts";
 import type { Call } from "../grpc-listener.ts";
-import type { SpaceGuard } from "../quota.ts";
-import { type Done, execute, linearize, type ServiceContext } from "../service-context.ts";
+import type { QuotaGuard } from "../quota.ts";
+import { type CommandSuccess, execute, linearize, type ServiceContext } from "../service-context.ts";
 
 /** A key in the line. Another that is put under the same name later has another revision. */
-export interface Place {
+export interface WaiterKey {
   readonly key: ByteString;
   /** That created it. */
   readonly revision: number;
 }
 
 /** A place as a call came to it. */
-interface Visit extends Place {
+interface JoinResult extends WaiterKey {
   /** The revision of the call's own write. */
   readonly written: number;
   /** Nobody older stood there. */
@@ -56,21 +56,21 @@ interface Visit extends Place {
 }
 
 /** What etcd's library gives a caller without a lease. Nobody renews it. */
-const OWN_LEASE_SECONDS = 60;
+const DEFAULT_LEASE_SECONDS = 60;
 /** After a deletion that failed, as while there is no leader. */
-const GIVE_UP_AGAIN_MS = 1_000;
+const DELETE_RETRY_MS = 1_000;
 /** No deletion will be made by this member any more, or for this caller. */
-const HOPELESS: ReadonlySet<string> = new Set(["SERVER_STOPPED", "PERMISSION_DENIED", "USER_EMPTY"]);
+const PERMANENT_ERRORS: ReadonlySet<string> = new Set(["SERVER_STOPPED", "PERMISSION_DENIED", "USER_EMPTY"]);
 
-type TxnDone = Extract<Done, { type: "txn" }>;
+type TxnDone = Extract<CommandSuccess, { type: "txn" }>;
 
-export class Line {
+export class WaitQueue {
   readonly #context: ServiceContext;
-  readonly #space: SpaceGuard;
+  readonly #space: QuotaGuard;
   readonly #prefix: ByteString;
   readonly #caller: Caller;
 
-  constructor(context: ServiceContext, space: SpaceGuard, name: Uint8Array, caller: Caller) {
+  constructor(context: ServiceContext, space: QuotaGuard, name: Uint8Array, caller: Caller) {
     this.#caller = caller;
     this.#context = context;
     this.#space = space;
@@ -79,98 +79,109 @@ export class Line {
 
   /** The oldest key, as this member has it. @throws QuorateError if the caller may not see who stands here */
   get first(): KeyValue | null {
-    this.#caller.read(this.#prefix, this.#end);
-    return this.#read(this.#oneOf({ sortOrder: SortOrder.ascend }));
+    this.#caller.checkRead(this.#prefix, this.#rangeEnd);
+    return this.#read(this.#edgeRequest({ sortOrder: SortOrder.ascend }));
   }
 
   /**
    * Comes in at the end, and resolves when nobody older stands there. A lease stands in a line once: who comes again has the
    * place it had. A call that fails, or whose caller has gone, leaves.
    */
-  async take(asked: LeaseId, value: ByteString, call: Call): Promise<Place & { readonly lease: LeaseId }> {
-    const lease = asked === 0n ? await this.#grant() : asked;
+  async acquire(
+    requestedLease: LeaseId,
+    value: ByteString,
+    call: Call,
+  ): Promise<WaiterKey & { readonly lease: LeaseId }> {
+    const lease = requestedLease === 0n ? await this.#grant() : requestedLease;
     for (;;) {
-      const visit = await this.#come(lease, value, call);
-      const place = { key: visit.key, revision: visit.revision, lease };
-      if (wasHad(visit)) return place;
+      const joined = await this.#join(lease, value, call);
+      const waiter = { key: joined.key, revision: joined.revision, lease };
+      if (wasAlreadyHead(joined)) return waiter;
       try {
-        if (!(await this.#turn(visit, call))) continue;
+        if (!(await this.#waitForHead(joined, call))) continue;
         // The caller's login or permission may have been revoked while it waited.
-        this.#caller.read(this.#prefix, this.#end);
-        return place;
+        this.#caller.checkRead(this.#prefix, this.#rangeEnd);
+        return waiter;
       } catch (error) {
-        await this.#giveUp(visit);
+        await this.#abandon(joined);
         throw error;
       }
     }
   }
 
   /** Changes what the key says. False: somebody else stands there, or nobody. */
-  async proclaim({ key, revision }: Place, value: ByteString): Promise<boolean> {
+  async proclaim({ key, revision }: WaiterKey, value: ByteString): Promise<boolean> {
     // No key was ever created by it: it would stand for "there is none".
     if (revision === 0) return false;
     const request = { ...plainPut, key, value, ignoreLease: true };
-    return await this.#change({ key, ...createdBy(revision) }, { type: "put", request });
+    return await this.#commitIf({ key, ...createdBy(revision) }, { type: "put", request });
   }
 
   /** False: it was left already. */
-  leave({ key, revision }: Place): Promise<boolean> {
-    return this.#change({ key, ...createdBy(revision) }, deletionOf(key));
+  leave({ key, revision }: WaiterKey): Promise<boolean> {
+    return this.#commitIf({ key, ...createdBy(revision) }, deletionOf(key));
   }
 
   /** Calls `changed` after each change in the line, in a turn of its own. Returns the way to stop. */
-  follow(changed: () => void): () => void {
-    return this.#watch(this.#prefix, this.#end, changed);
+  subscribe(changed: () => void): () => void {
+    return this.#watch(this.#prefix, this.#rangeEnd, changed);
   }
 
   /**
    * Writes the lease's place in the line, if it is as this call has seen it. So a call that was given up, and whose write was
    * held back, can't take the place from the next one.
    */
-  async #come(lease: LeaseId, value: ByteString, call: Call): Promise<Visit> {
+  async #join(lease: LeaseId, value: ByteString, call: Call): Promise<JoinResult> {
     const key = `${this.#prefix}${BigInt.asUintN(64, lease).toString(16)}`;
     this.#space.check(key.length + value.length);
-    let seen = this.#read({ ...wholeRange, key });
+    let seen = this.#read({ ...rangeDefaults, key });
     for (;;) {
-      if (call.cancelled) throw gone();
+      if (call.cancelled) throw cancelledError();
       const before = seen;
-      const visitOf = ({ result, revision: written }: TxnDone): Visit | null => {
+      const toJoinResult = ({ result, revision: written }: TxnDone): JoinResult | null => {
         if (!result.succeeded) return null;
-        return { key, revision: before?.createRevision ?? written, written, isFirst: foundBy(result)?.key === key };
+        return {
+          key,
+          revision: before?.createRevision ?? written,
+          written,
+          isFirst: lastRangeResult(result)?.key === key,
+        };
       };
       const request = {
         compare: [{ ...isEqual, key, target: CompareTarget.mod, modRevision: before?.modRevision ?? 0 }],
         success: [
           { type: "put", request: { ...plainPut, key, value, lease } },
-          { type: "range", request: this.#oneOf({ sortOrder: SortOrder.ascend }) },
+          { type: "range", request: this.#edgeRequest({ sortOrder: SortOrder.ascend }) },
         ],
-        failure: [{ type: "range", request: { ...wholeRange, key } }],
+        failure: [{ type: "range", request: { ...rangeDefaults, key } }],
       } as const;
       // Whoever was told that it took too long may never come again.
       const late = (result: CommandResult): void => {
-        const visit = result.type === "txn" ? visitOf(result) : null;
-        if (visit !== null && !wasHad(visit)) void this.#giveUp(visit);
+        const joined = result.type === "txn" ? toJoinResult(result) : null;
+        if (joined !== null && !wasAlreadyHead(joined)) void this.#abandon(joined);
       };
       const done = await this.#commit(request, { late });
-      const visit = visitOf(done);
-      if (visit !== null) return visit;
-      seen = foundBy(done.result);
+      const joined = toJoinResult(done);
+      if (joined !== null) return joined;
+      seen = lastRangeResult(done.result);
     }
   }
 
   /** Resolves when nobody older stands there. False: another call has come to the place since. */
-  async #turn({ key, revision, written, isFirst }: Visit, call: Call): Promise<boolean> {
+  async #waitForHead({ key, revision, written, isFirst }: JoinResult, call: Call): Promise<boolean> {
     const { replica, stopping } = this.#context;
     let wake = (): void => undefined;
     call.onCancel(() => wake());
     let isCertain = isFirst;
     for (;;) {
-      if (call.cancelled) throw gone();
+      if (call.cancelled) throw cancelledError();
       if (stopping.aborted) throw etcdErrors.serverStopped();
-      const own = this.#read({ ...wholeRange, key });
-      if (own?.createRevision !== revision) throw expired();
-      const before = this.#read(this.#oneOf({ sortOrder: SortOrder.descend, maxCreateRevision: revision - 1 }));
-      if (before === null) {
+      const own = this.#read({ ...rangeDefaults, key });
+      if (own?.createRevision !== revision) throw sessionExpiredError();
+      const predecessor = this.#read(
+        this.#edgeRequest({ sortOrder: SortOrder.descend, maxCreateRevision: revision - 1 }),
+      );
+      if (predecessor === null) {
         if (isCertain) return own.modRevision === written;
         // A member that is cut off may not have heard that the place is gone.
         await linearize(replica);
@@ -178,7 +189,7 @@ export class Line {
         continue;
       }
       await new Promise<void>((resolve) => {
-        const stops = [before.key, key].map((watched) => this.#watch(watched, "", () => wake()));
+        const stops = [predecessor.key, key].map((watched) => this.#watch(watched, "", () => wake()));
         wake = () => {
           for (const stop of stops) stop();
           stopping.removeEventListener("abort", wake);
@@ -190,20 +201,23 @@ export class Line {
   }
 
   /** Leaves a place that is still the call's own. Who stays in line and waits for nothing would keep out all behind it. */
-  async #giveUp({ key, written }: Visit): Promise<void> {
+  async #abandon({ key, written }: JoinResult): Promise<void> {
     const { clock } = this.#context;
-    while (this.#read({ ...wholeRange, key })?.modRevision === written) {
+    while (this.#read({ ...rangeDefaults, key })?.modRevision === written) {
       try {
-        await this.#change({ key, target: CompareTarget.mod, modRevision: written }, deletionOf(key));
+        await this.#commitIf({ key, target: CompareTarget.mod, modRevision: written }, deletionOf(key));
       } catch (error) {
-        if (error instanceof QuorateError && HOPELESS.has(error.code)) return;
-        await new Promise<void>((resolve) => clock.after(GIVE_UP_AGAIN_MS, resolve));
+        if (error instanceof QuorateError && PERMANENT_ERRORS.has(error.code)) return;
+        await new Promise<void>((resolve) => clock.after(DELETE_RETRY_MS, resolve));
       }
     }
   }
 
   /** Does something to a key of which this holds. False: it does not hold. */
-  async #change(condition: Partial<Compare> & Pick<Compare, "key" | "target">, operation: RequestOp): Promise<boolean> {
+  async #commitIf(
+    condition: Partial<Compare> & Pick<Compare, "key" | "target">,
+    operation: RequestOp,
+  ): Promise<boolean> {
     const compare = { ...isEqual, ...condition };
     const { result } = await this.#commit({ compare: [compare], success: [operation], failure: [] });
     return result.succeeded;
@@ -222,7 +236,7 @@ export class Line {
   #watch(key: ByteString, rangeEnd: ByteString, changed: () => void): () => void {
     const { replica, clock } = this.#context;
     const request = { key, rangeEnd, startRevision: 0, prevKv: false, noPut: false, noDelete: false };
-    const begin = (): Watcher =>
+    const startWatcher = (): Watcher =>
       replica.watches.watch(request, {
         events: () => {
           clock.soon(changed);
@@ -232,12 +246,12 @@ export class Line {
         compacted: () =>
           clock.soon(() => {
             if (isStopped) return;
-            watcher = begin();
+            watcher = startWatcher();
             changed();
           }),
       });
     let isStopped = false;
-    let watcher = begin();
+    let watcher = startWatcher();
     return () => {
       isStopped = true;
       watcher.cancel();
@@ -245,14 +259,14 @@ export class Line {
   }
 
   /** Behind "/" comes "0". */
-  get #end(): ByteString {
+  get #rangeEnd(): ByteString {
     return `${this.#prefix.slice(0, -1)}0`;
   }
 
   /** Asks for the one at an end of the line. */
-  #oneOf(filter: { readonly sortOrder: number; readonly maxCreateRevision?: number }): RangeRequest {
-    const everyone = { ...wholeRange, key: this.#prefix, rangeEnd: this.#end };
-    return { ...everyone, limit: 1, sortTarget: SortTarget.create, ...filter };
+  #edgeRequest(filter: { readonly sortOrder: number; readonly maxCreateRevision?: number }): RangeRequest {
+    const allWaiters = { ...rangeDefaults, key: this.#prefix, rangeEnd: this.#rangeEnd };
+    return { ...allWaiters, limit: 1, sortTarget: SortTarget.create, ...filter };
   }
 
   /** As this member has it. */
@@ -263,29 +277,29 @@ export class Line {
   async #grant(): Promise<LeaseId> {
     this.#space.check(LEASE_BYTES);
     const id = BigInt.asUintN(63, this.#context.random.uint64()) || 1n;
-    const command = encodeCommand({ type: "leaseGrant", id, ttl: OWN_LEASE_SECONDS });
+    const command = encodeCommand({ type: "leaseGrant", id, ttl: DEFAULT_LEASE_SECONDS });
     await execute(this.#context.replica, this.#caller.sign(command));
     return id;
   }
 }
 
 /** It was first when the call came: an earlier call may have been told that it has it. */
-function wasHad({ isFirst, written, revision }: Visit): boolean {
+function wasAlreadyHead({ isFirst, written, revision }: JoinResult): boolean {
   return isFirst && written !== revision;
 }
 
 /** What the range at the end of a transaction gave. */
-function foundBy({ responses }: TxnResult): KeyValue | null {
+function lastRangeResult({ responses }: TxnResult): KeyValue | null {
   const found = responses.at(-1);
   assert(found?.type === "range", "a transaction answers each operation in its place");
   return found.result.kvs[0] ?? null;
 }
 
-function gone(): QuorateError {
+function cancelledError(): QuorateError {
   return new QuorateError("CANCELLED", GrpcStatus.cancelled, "the client canceled the request");
 }
 
-function expired(): QuorateError {
+function sessionExpiredError(): QuorateError {
   return new QuorateError("UNKNOWN", GrpcStatus.unknown, "mutex: session is expired");
 }
 
@@ -309,7 +323,7 @@ const isEqual = {
   lease: 0n,
 } as const;
 
-const wholeRange = {
+const rangeDefaults = {
   rangeEnd: "",
   limit: 0,
   revision: 0,

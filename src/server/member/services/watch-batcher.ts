@@ -43,12 +43,12 @@ export class WatchBatcher {
   /** Takes the arguments of `WatchSink.events`. Returns false if the watcher must pause until the outbox is empty. */
   add(batch: WatchBatch, events: readonly WatchEvent[], revision: number, fanOut: number): boolean {
     if (batch.events !== null) {
-      this.#pacer.merged();
+      this.#pacer.recordMerge();
     } else if (this.#shouldWait(batch, fanOut)) {
       batch.events = [];
       this.#open.add(batch);
     } else {
-      return this.#outbox.tell({ watchId: batch.watchId, events, revision, fragment: batch.fragment });
+      return this.#outbox.sendEvents({ watchId: batch.watchId, events, revision, fragment: batch.fragment });
     }
     for (const event of events) {
       batch.events.push(event);
@@ -69,7 +69,7 @@ export class WatchBatcher {
     batch.lastSentAt = this.#clock.now();
     this.#events -= events.length;
     this.#open.delete(batch);
-    this.#outbox.tell({ watchId, events, revision, fragment });
+    this.#outbox.sendEvents({ watchId, events, revision, fragment });
   }
 
   /** Does nothing unless the outbox is empty. So if the outbox is empty afterwards, every event has been written. */
@@ -80,7 +80,7 @@ export class WatchBatcher {
   #shouldWait(batch: WatchBatch, fanOut: number): boolean {
     if (!this.#pacer.appliesTo(fanOut)) return false;
     const now = this.#clock.now();
-    if (!this.#outbox.isEmpty || this.#pacer.delays(fanOut, batch.lastSentAt, now, this.flushAll)) return true;
+    if (!this.#outbox.isEmpty || this.#pacer.tryDelay(fanOut, batch.lastSentAt, now, this.flushAll)) return true;
     batch.lastSentAt = now;
     return false;
   }

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { writeMessage } from "../../../shared/grpc/call.ts";
 import { Setting } from "../../../shared/grpc/http2/frames.ts";
 import { SplitMessage } from "../../../shared/grpc/split-message.ts";
-import { TestDoor } from "../../../shared/grpc/testing/test-server.ts";
+import { TestServer } from "../../../shared/grpc/testing/test-server.ts";
 import type { WatchEvent, WatchResponse } from "../../../shared/wire/kv.ts";
 import { decodeWatchResponse } from "../../../shared/wire/watch-codec.ts";
 import { WatchEncoder } from "./watch-encoder.ts";
@@ -40,11 +40,11 @@ test("equal event lists are encoded once, and arrive intact wherever flow contro
     [false, false, true, false],
   );
   for (const window of [1, 3, 7, 20, 1_000]) {
-    const server = new TestDoor();
+    const server = new TestServer();
     const client = server.connect([[Setting.initialWindowSize, 0]]);
     client.send(client.script.call(1, "/t.T/Stream", ""));
     for (const { call } of server.streams) for (const message of messages) writeMessage(call, message);
     for (let allowed = 0; allowed < 300; allowed += window) client.allow(1, window);
-    assert.deepEqual(client.answer(1).messages.map(decodeWatchResponse), responses);
+    assert.deepEqual(client.response(1).messages.map(decodeWatchResponse), responses);
   }
 });

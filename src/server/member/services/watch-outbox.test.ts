@@ -7,7 +7,7 @@ import { WatchEncoder } from "./watch-encoder.ts";
 import { WatchOutbox } from "./watch-outbox.ts";
 
 /** Takes all that is written, and notes how it ended. */
-class Sent {
+class RecordingStream {
   messages = 0;
   ended: QuorateError | null | undefined = undefined;
   readonly call: StreamCall = {
@@ -15,7 +15,7 @@ class Sent {
     metadata: () => null,
     cancelled: false,
     onCancel: () => undefined,
-    inTurn: (run) => run(),
+    scheduleWork: (run) => run(),
     onDrain: () => undefined,
     write: () => {
       this.messages++;
@@ -29,16 +29,16 @@ class Sent {
 }
 
 test("what cannot be made a message ends the stream that it is for, and not the hub that tells it", () => {
-  const sent = new Sent();
+  const stream = new RecordingStream();
   const outbox = new WatchOutbox({
-    call: sent.call,
+    call: stream.call,
     encoder: new WatchEncoder(),
     header: (revision) => ({ clusterId: 1n, memberId: 1n, revision, raftTerm: 1 }),
     maxFragmentBytes: 1 << 20,
-    emptied: () => undefined,
+    onEmpty: () => undefined,
   });
   // Stands for a revision of more than 256 MiB, which costs a test too much.
   const kv: KeyValue = { key: "k", createRevision: 2, modRevision: 2, version: 0.5, value: "", lease: 0n };
-  outbox.tell({ watchId: 0, events: [{ type: "put", kv, prevKv: null }], revision: 2, fragment: false });
-  assert.deepEqual([sent.messages, sent.ended?.code], [0, "INTERNAL"]);
+  outbox.sendEvents({ watchId: 0, events: [{ type: "put", kv, prevKv: null }], revision: 2, fragment: false });
+  assert.deepEqual([stream.messages, stream.ended?.code], [0, "INTERNAL"]);
 });

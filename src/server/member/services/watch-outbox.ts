@@ -19,7 +19,7 @@ const MESSAGE_BYTES = 1 << 20;
 const EVENT_OVERHEAD = 96;
 
 /** Events for one watcher. */
-export interface EventParcel {
+export interface WatcherEvents {
   readonly watchId: number;
   readonly events: readonly WatchEvent[];
   /** All its changes up to here are told with it. */
@@ -27,7 +27,7 @@ export interface EventParcel {
   readonly fragment: boolean;
 }
 
-interface OpenParcel extends EventParcel {
+interface QueuedEvents extends WatcherEvents {
   /** Events before this one are out. */
   next: number;
 }
@@ -39,19 +39,19 @@ export interface WatchOutboxOptions {
   /** Fragments are no larger, if their events are not. */
   readonly maxFragmentBytes: number;
   /** Everything is out and there is room again, after it was not so. */
-  readonly emptied: () => void;
+  readonly onEmpty: () => void;
 }
 
 export class WatchOutbox {
   readonly #options: WatchOutboxOptions;
-  #queue: (WatchResponse | OpenParcel)[] = [];
+  #queue: (WatchResponse | QueuedEvents)[] = [];
   #head = 0;
 
   constructor(options: WatchOutboxOptions) {
     this.#options = options;
     options.call.onDrain(() => {
       this.#pump();
-      if (this.isEmpty) options.emptied();
+      if (this.isEmpty) options.onEmpty();
     });
   }
 
@@ -61,13 +61,13 @@ export class WatchOutbox {
   }
 
   /** A message of its own. */
-  say(response: WatchResponse): void {
+  sendResponse(response: WatchResponse): void {
     this.#queue.push(response);
     this.#pump();
   }
 
   /** Returns whether all of it is out already. */
-  tell({ watchId, events, revision, fragment }: EventParcel): boolean {
+  sendEvents({ watchId, events, revision, fragment }: WatcherEvents): boolean {
     this.#queue.push({ watchId, events, revision, fragment, next: 0 });
     this.#pump();
     return this.isEmpty;
@@ -75,11 +75,11 @@ export class WatchOutbox {
 
   /** Forgets what waits for a watcher that is cancelled; a fragment that has begun is finished. */
   drop(watchId: number): void {
-    const kept = this.#queue.slice(this.#head).filter((waiting) => {
+    const remaining = this.#queue.slice(this.#head).filter((waiting) => {
       if (!("next" in waiting) || waiting.watchId !== watchId) return true;
       return waiting.next > 0;
     });
-    this.#queue = kept;
+    this.#queue = remaining;
     this.#head = 0;
   }
 
@@ -88,7 +88,7 @@ export class WatchOutbox {
     while (call.writable && this.#head < this.#queue.length) {
       const first = this.#queue[this.#head];
       if (first === undefined) break;
-      const message = "next" in first ? this.#message(first) : first;
+      const message = "next" in first ? this.#nextMessage(first) : first;
       try {
         writeMessage(call, encoder.encode(message));
       } catch (error) {
@@ -110,9 +110,9 @@ export class WatchOutbox {
   }
 
   /** Takes the next message out of a parcel. */
-  #message(parcel: OpenParcel): WatchResponse {
-    const { events, watchId } = parcel;
-    const start = parcel.next;
+  #nextMessage(queued: QueuedEvents): WatchResponse {
+    const { events, watchId } = queued;
+    const start = queued.next;
     let end = start;
     let bytes = 0;
     let fragment = false;
@@ -122,16 +122,16 @@ export class WatchOutbox {
       const size = sizeOf(event);
       const isNewRevision = end > start && events[end - 1]?.kv.modRevision !== event.kv.modRevision;
       if (isNewRevision && bytes + size > MESSAGE_BYTES) break;
-      if (parcel.fragment && end > start && bytes + size > this.#options.maxFragmentBytes) {
+      if (queued.fragment && end > start && bytes + size > this.#options.maxFragmentBytes) {
         fragment = !isNewRevision;
         break;
       }
       bytes += size;
     }
-    parcel.next = end;
+    queued.next = end;
     // Up to here, and no further, has this watcher been told everything: clients resume from this number.
-    const last = events[end - 1]?.kv.modRevision ?? parcel.revision;
-    const revision = end === events.length ? parcel.revision : last;
+    const last = events[end - 1]?.kv.modRevision ?? queued.revision;
+    const revision = end === events.length ? queued.revision : last;
     return {
       header: this.#options.header(revision),
       watchId,

@@ -38,7 +38,7 @@ export class WatchPacer {
   }
 
   /** Returns whether a watcher's response should wait. If so, `flush` is called when it is due, or earlier. */
-  delays(fanOut: number, lastSentAt: number, now: number, flush: () => void): boolean {
+  tryDelay(fanOut: number, lastSentAt: number, now: number, flush: () => void): boolean {
     const intervalMs = Math.min(MAX_INTERVAL_MS, fanOut * this.#msPerWatcher);
     const dueAt = now + intervalMs;
     if (now - lastSentAt >= IDLE_INTERVALS * intervalMs || now < this.#suspendedUntil) return false;
@@ -53,7 +53,7 @@ export class WatchPacer {
   }
 
   /** Reports that waiting has saved a response. */
-  merged(): void {
+  recordMerge(): void {
     this.#hasMerged = true;
   }
 

@@ -31,7 +31,7 @@ function cancel(stream: Stream, watchId: bigint): void {
   stream.send({ requestUnion: { case: "cancelRequest", value: { watchId } } });
 }
 
-function askProgress(stream: Stream): void {
+function requestProgress(stream: Stream): void {
   stream.send({ requestUnion: { case: "progressRequest", value: {} } });
 }
 
@@ -53,7 +53,7 @@ function remove(replica: FakeReplica, key: string): void {
   replica.apply(encodeCommand({ type: "deleteRange", request: { key, rangeEnd: "", prevKv: false } }));
 }
 
-function told({ events }: WatchResponse): string[] {
+function describeEvents({ events }: WatchResponse): string[] {
   return events.map(
     ({ type, kv }) => `${type === 1 ? "delete" : "put"} ${text(kv?.key ?? bytes("?"))}@${kv?.modRevision}`,
   );
@@ -81,10 +81,10 @@ test("a watcher is created, told of changes, and cancelled", async () => {
     put(replica, "x", "1");
     remove(replica, "a");
     const first = await stream.next();
-    assert.deepEqual(told(first), ["put a@2"]);
+    assert.deepEqual(describeEvents(first), ["put a@2"]);
     assert.equal(first.header?.revision, 2n);
     const second = await stream.next();
-    assert.deepEqual(told(second), ["delete a@4"]);
+    assert.deepEqual(describeEvents(second), ["delete a@4"]);
     assert.equal(second.events[0]?.kv?.createRevision, 0n);
     assert.equal(second.events[0]?.prevKv, undefined);
     cancel(stream, 0n);
@@ -92,7 +92,7 @@ test("a watcher is created, told of changes, and cancelled", async () => {
     assert.deepEqual([canceled.watchId, canceled.canceled, canceled.created], [0n, true, false]);
     put(replica, "a", "2");
     await settle(stream);
-    assert.equal(stream.waiting, 0);
+    assert.equal(stream.unread, 0);
     stream.cancel();
   });
 });
@@ -106,15 +106,18 @@ test("history is replayed with previous values; filters apply", async () => {
     create(stream, { key: bytes("a"), startRevision: 1n, prevKv: true });
     assert.equal((await stream.next()).created, true);
     const replayed = await stream.next();
-    assert.deepEqual(told(replayed), ["put a@2", "put a@3", "delete a@4"]);
+    assert.deepEqual(describeEvents(replayed), ["put a@2", "put a@3", "delete a@4"]);
     assert.deepEqual(
       replayed.events.map(({ prevKv }) => (prevKv === undefined ? null : text(prevKv.value))),
       [null, "1", "2"],
     );
     create(stream, { key: bytes("a"), startRevision: 1n, filters: [0] });
-    assert.deepEqual([(await stream.next()).watchId, told(await stream.next())], [1n, ["delete a@4"]]);
+    assert.deepEqual([(await stream.next()).watchId, describeEvents(await stream.next())], [1n, ["delete a@4"]]);
     create(stream, { key: bytes("a"), startRevision: 1n, filters: [1] });
-    assert.deepEqual([(await stream.next()).watchId, told(await stream.next())], [2n, ["put a@2", "put a@3"]]);
+    assert.deepEqual(
+      [(await stream.next()).watchId, describeEvents(await stream.next())],
+      [2n, ["put a@2", "put a@3"]],
+    );
     stream.cancel();
   });
 });
@@ -125,8 +128,8 @@ test("a start in the future hears nothing from before; an empty key is the first
     create(stream, { key: bytes(""), rangeEnd: bytes("\0"), startRevision: 4n });
     assert.equal((await stream.next()).created, true);
     for (let n = 0; n < 4; n++) put(replica, "a", "x");
-    assert.deepEqual(told(await stream.next()), ["put a@4"]);
-    assert.deepEqual(told(await stream.next()), ["put a@5"]);
+    assert.deepEqual(describeEvents(await stream.next()), ["put a@4"]);
+    assert.deepEqual(describeEvents(await stream.next()), ["put a@5"]);
     stream.cancel();
   });
 });
@@ -137,15 +140,15 @@ test("what cannot be granted is answered by one message with id -1, and the stre
     create(stream, { key: bytes("a"), watchId: 9n });
     assert.equal((await stream.next()).watchId, 9n);
     const refusals = [
-      { ask: { key: bytes("a"), watchId: 9n }, reason: "mvcc: duplicate watch ID provided on the WatchStream" },
-      { ask: { key: bytes("b"), rangeEnd: bytes("a") }, reason: "mvcc: watcher range is empty" },
+      { request: { key: bytes("a"), watchId: 9n }, reason: "mvcc: duplicate watch ID provided on the WatchStream" },
+      { request: { key: bytes("b"), rangeEnd: bytes("a") }, reason: "mvcc: watcher range is empty" },
       {
-        ask: { key: bytes("a"), startRevision: -1n },
+        request: { key: bytes("a"), startRevision: -1n },
         reason: "etcdserver: mvcc: required revision has been compacted",
       },
     ];
-    for (const { ask, reason } of refusals) {
-      create(stream, ask);
+    for (const { request, reason } of refusals) {
+      create(stream, request);
       const { watchId, created, canceled, cancelReason } = await stream.next();
       assert.deepEqual(
         { watchId, created, canceled, cancelReason },
@@ -183,14 +186,21 @@ test("a start that is compacted: first created, then cancelled with the compacte
     const stream = open(client);
     create(stream, { key: bytes("a"), startRevision: 3n });
     assert.equal((await stream.next()).created, true);
-    const over = await stream.next();
+    const canceled = await stream.next();
     assert.deepEqual(
-      [over.watchId, over.canceled, over.compactRevision, over.header?.revision, over.cancelReason, over.events.length],
+      [
+        canceled.watchId,
+        canceled.canceled,
+        canceled.compactRevision,
+        canceled.header?.revision,
+        canceled.cancelReason,
+        canceled.events.length,
+      ],
       [0n, true, 4n, 0n, "", 0],
     );
     create(stream, { key: bytes("a"), startRevision: 4n });
     assert.deepEqual(
-      [(await stream.next()).created, told(await stream.next())],
+      [(await stream.next()).created, describeEvents(await stream.next())],
       [true, ["put a@4", "put a@5", "put a@6"]],
     );
     stream.cancel();
@@ -203,15 +213,15 @@ test("progress is told on request, once for the stream, and only if it is true o
     const stream = open(client);
     create(stream, { key: bytes("b") });
     await stream.next();
-    askProgress(stream);
+    requestProgress(stream);
     const progress = await stream.next();
     assert.deepEqual([progress.watchId, progress.header?.revision, progress.events.length], [-1n, 2n, 0]);
     assert.deepEqual([progress.created, progress.canceled], [false, false]);
     create(stream, { key: bytes("b"), startRevision: 50n });
     await stream.next();
-    askProgress(stream);
+    requestProgress(stream);
     await settle(stream);
-    assert.equal(stream.waiting, 0, "progress was told though a watcher starts later");
+    assert.equal(stream.unread, 0, "progress was told though a watcher starts later");
     stream.cancel();
   });
 });
@@ -225,10 +235,10 @@ test("who asked to be notified is told of progress when nothing else happened", 
       await stream.next();
       await stream.next();
       put(replica, "a", "1");
-      assert.deepEqual(told(await stream.next()), ["put a@2"]);
+      assert.deepEqual(describeEvents(await stream.next()), ["put a@2"]);
       clock.advance(1_100);
       await settle(stream);
-      assert.equal(stream.waiting, 0, "told though it had heard of an event");
+      assert.equal(stream.unread, 0, "told though it had heard of an event");
       put(replica, "x", "1");
       clock.advance(1_100);
       const progress = await stream.next();
@@ -254,7 +264,7 @@ test("a revision too large for one message comes in fragments that follow each o
       const fragments = responses.filter(({ watchId }) => watchId === 0n);
       assert.ok(fragments.length >= 3, `${fragments.length} fragments`);
       assert.deepEqual(
-        fragments.flatMap(told),
+        fragments.flatMap(describeEvents),
         keys.map((key) => `put ${key}@2`),
       );
       fragments.forEach(({ fragment }, at) => assert.equal(fragment, at < fragments.length - 1));
@@ -331,7 +341,7 @@ test("when the client goes, its watchers go", async () => {
   });
 });
 
-function scripted(see: (watcher: Watcher) => Watcher = (watcher) => watcher): {
+function setUpCompactedWatch(wrap: (watcher: Watcher) => Watcher = (watcher) => watcher): {
   call: ScriptedCall;
   replica: FakeReplica;
   catchUp: () => void;
@@ -339,7 +349,7 @@ function scripted(see: (watcher: Watcher) => Watcher = (watcher) => watcher): {
   const clock = new SteppedClock();
   const replica = new FakeReplica(clock);
   const watch = replica.watches.watch.bind(replica.watches);
-  replica.watches.watch = (request, sink) => see(watch(request, sink));
+  replica.watches.watch = (request, sink) => wrap(watch(request, sink));
   const call = scriptedWatch(replica, clock);
   for (let n = 0; n < 5; n++) put(replica, "a", "x");
   replica.apply(encodeCommand({ type: "compact", revision: 4 }));
@@ -350,9 +360,9 @@ function scripted(see: (watcher: Watcher) => Watcher = (watcher) => watcher): {
 }
 
 test("however often progress is asked for at once, each watcher is looked at once", () => {
-  let looks = 0;
-  const { call, catchUp } = scripted((watcher) => {
-    const nextRevision = { get: () => (looks++, watcher.nextRevision) };
+  let checks = 0;
+  const { call, catchUp } = setUpCompactedWatch((watcher) => {
+    const nextRevision = { get: () => (checks++, watcher.nextRevision) };
     return Object.create(watcher, { nextRevision }) as Watcher;
   });
   catchUp();
@@ -361,11 +371,11 @@ test("however often progress is asked for at once, each watcher is looked at onc
   for (let n = 0; n < 8; n++) call.message(toBinary(WatchRequestSchema, message(WatchRequestSchema, watch)));
   for (let n = 0; n < 50; n++) call.message(toBinary(WatchRequestSchema, message(WatchRequestSchema, progress)));
   assert.equal(call.written.filter(({ watchId, created }) => watchId === -1n && !created).length, 50);
-  assert.equal(looks, 8);
+  assert.equal(checks, 8);
 });
 
 test("a half-closed stream ends when its last watcher is compacted", () => {
-  const { call, catchUp } = scripted();
+  const { call, catchUp } = setUpCompactedWatch();
   call.halfClose();
   assert.equal(call.ended, 0, "its watcher goes on");
   catchUp();
@@ -380,7 +390,7 @@ test("a half-closed stream ends when its last watcher is compacted", () => {
 });
 
 test("a half-closed stream ends only behind its last message", () => {
-  const { call, catchUp } = scripted();
+  const { call, catchUp } = setUpCompactedWatch();
   call.halfClose();
   call.writable = false;
   catchUp();

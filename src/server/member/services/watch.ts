@@ -44,14 +44,14 @@ export function watchMethods(context: ServiceContext, pacer: WatchPacer = new Wa
   ];
 }
 
-interface Watching {
+interface WatcherState {
   readonly id: number;
   readonly watcher: Watcher;
   readonly batch: WatchBatch;
   /** Wants to be told of progress now and then. */
-  readonly notify: boolean;
+  readonly progressNotify: boolean;
   /** Was told something since the last time progress was due. */
-  heard: boolean;
+  hasRecentEvents: boolean;
 }
 
 class WatchStream {
@@ -59,11 +59,11 @@ class WatchStream {
   readonly #call: BidiCall;
   readonly #outbox: WatchOutbox;
   readonly #batcher: WatchBatcher;
-  readonly #watching = new Map<number, Watching>();
+  readonly #watchers = new Map<number, WatcherState>();
   /** Those whose watcher the hub holds back until the outbox is empty. */
-  readonly #held = new Set<Watcher>();
+  readonly #paused = new Set<Watcher>();
   /** Whether all were told everything up to a revision, as found in this turn. */
-  #told: { readonly revision: number; isTrue: boolean } | null = null;
+  #syncCache: { readonly revision: number; allSynced: boolean } | null = null;
   #nextId = 0;
   #progressTimer: Scheduled | null = null;
   #clientDone = false;
@@ -76,17 +76,17 @@ class WatchStream {
       encoder,
       header: (revision) => context.view.header(revision),
       maxFragmentBytes: context.limits.maxRequestBytes,
-      emptied: () => this.#emptied(),
+      onEmpty: () => this.#onOutboxEmpty(),
     });
     this.#batcher = new WatchBatcher(context.clock, pacer, this.#outbox);
   }
 
   start(): void {
     const call = this.#call;
-    call.onCancel(() => this.#over());
+    call.onCancel(() => this.#dispose());
     call.onMessage((bytes) => {
       try {
-        this.#take(bytes);
+        this.#handleRequest(bytes);
       } catch (error) {
         call.end(errorFor(error));
       }
@@ -98,7 +98,7 @@ class WatchStream {
     });
   }
 
-  #take(bytes: Uint8Array): void {
+  #handleRequest(bytes: Uint8Array): void {
     const { requestUnion } = decodeMessage(WatchRequestSchema, bytes);
     switch (requestUnion.case) {
       case "createRequest":
@@ -108,7 +108,7 @@ class WatchStream {
         this.#cancel(Number(requestUnion.value.watchId));
         break;
       case "progressRequest":
-        this.#answerProgress();
+        this.#handleProgressRequest();
         break;
       case undefined:
         // Something newer than this server: etcd passes over it, too.
@@ -118,69 +118,76 @@ class WatchStream {
     if (!this.#outbox.isEmpty) this.#call.pause();
   }
 
-  #create(asked: WatchCreateRequest): void {
+  #create(createRequest: WatchCreateRequest): void {
     const { replica, limits, access, audit } = this.#context;
     const { revision } = replica.keyspace;
     const refuse = (cancelReason: string, cause?: QuorateError): void => {
       audit?.record(
         this.#call,
-        subjectFields(asked),
+        subjectFields(createRequest),
         cause ?? new QuorateError("WATCH_CANCELED", GrpcStatus.cancelled, cancelReason),
       );
-      this.#outbox.say(this.#response(NO_WATCH_ID, revision, { created: true, canceled: true, cancelReason }));
+      this.#outbox.sendResponse(this.#response(NO_WATCH_ID, revision, { created: true, canceled: true, cancelReason }));
     };
 
-    const start = Number(asked.startRevision);
+    const start = Number(createRequest.startRevision);
     if (start < 0) return refuse(etcdErrors.compacted().message);
-    if (this.#watching.size >= limits.maxWatchersPerStream) {
+    if (this.#watchers.size >= limits.maxWatchersPerStream) {
       return refuse(
         `quorate: this stream reached its limit of ${limits.maxWatchersPerStream} watchers; open another stream`,
       );
     }
-    const wanted = Number(asked.watchId);
-    if (!Number.isSafeInteger(wanted)) return refuse(`quorate: watch ID ${asked.watchId} must be below 2^53`);
-    if (wanted !== 0 && this.#watching.has(wanted)) {
+    const requestedId = Number(createRequest.watchId);
+    if (!Number.isSafeInteger(requestedId))
+      return refuse(`quorate: watch ID ${createRequest.watchId} must be below 2^53`);
+    if (requestedId !== 0 && this.#watchers.has(requestedId)) {
       return refuse("mvcc: duplicate watch ID provided on the WatchStream");
     }
-    const id = wanted === 0 ? this.#freeId() : wanted;
+    const id = requestedId === 0 ? this.#nextFreeId() : requestedId;
     const request: WatchRequest = {
-      key: asked.key.length === 0 ? "\0" : byteString(asked.key),
-      rangeEnd: byteString(asked.rangeEnd),
+      key: createRequest.key.length === 0 ? "\0" : byteString(createRequest.key),
+      rangeEnd: byteString(createRequest.rangeEnd),
       startRevision: Math.min(start, Number.MAX_SAFE_INTEGER),
-      prevKv: asked.prevKv,
-      noPut: asked.filters.includes(FilterType.NOPUT),
-      noDelete: asked.filters.includes(FilterType.NODELETE),
+      prevKv: createRequest.prevKv,
+      noPut: createRequest.filters.includes(FilterType.NOPUT),
+      noDelete: createRequest.filters.includes(FilterType.NODELETE),
     };
-    const batch = new WatchBatch(id, asked.fragment);
+    const batch = new WatchBatch(id, createRequest.fragment);
     let watcher: Watcher;
     let caller: Caller;
     try {
       caller = access.callerOf(this.#call);
       caller.requireCurrentLogin();
-      caller.read(request.key, request.rangeEnd);
+      caller.checkRead(request.key, request.rangeEnd);
     } catch (error) {
-      return refuse(asGrpcSays(errorFor(error)), errorFor(error));
+      return refuse(formatGrpcStatus(errorFor(error)), errorFor(error));
     }
     try {
-      watcher = replica.watches.watch(request, this.#sink(batch, asked.progressNotify, caller));
+      watcher = replica.watches.watch(request, this.#sink(batch, createRequest.progressNotify, caller));
     } catch (error) {
       return refuse(errorFor(error).message);
     }
-    audit?.record(this.#call, subjectFields(asked), null);
-    if (wanted === 0) this.#nextId = id + 1;
-    this.#watching.set(id, { id, watcher, batch, notify: asked.progressNotify, heard: false });
-    if (this.#told !== null) this.#told.isTrue &&= isToldUpTo(watcher, this.#told.revision);
-    this.#outbox.say(this.#response(id, revision, { created: true }));
-    if (asked.progressNotify) this.#planProgress();
+    audit?.record(this.#call, subjectFields(createRequest), null);
+    if (requestedId === 0) this.#nextId = id + 1;
+    this.#watchers.set(id, {
+      id,
+      watcher,
+      batch,
+      progressNotify: createRequest.progressNotify,
+      hasRecentEvents: false,
+    });
+    if (this.#syncCache !== null) this.#syncCache.allSynced &&= isSynced(watcher, this.#syncCache.revision);
+    this.#outbox.sendResponse(this.#response(id, revision, { created: true }));
+    if (createRequest.progressNotify) this.#scheduleProgress();
   }
 
   /** Never one that was given before: a late message must not be taken for the new watcher's. */
-  #freeId(): number {
-    while (this.#watching.has(this.#nextId)) this.#nextId += 1;
+  #nextFreeId(): number {
+    while (this.#watchers.has(this.#nextId)) this.#nextId += 1;
     return this.#nextId;
   }
 
-  #sink(batch: WatchBatch, notify: boolean, caller: Caller): WatchSink {
+  #sink(batch: WatchBatch, progressNotify: boolean, caller: Caller): WatchSink {
     const id = batch.watchId;
     const { replica } = this.#context;
     let authorizedAt = replica.auth.revision;
@@ -189,63 +196,68 @@ class WatchStream {
       events: (watcher, events: readonly WatchEvent[], revision, fanOut) => {
         const { auth } = replica;
         if (auth.isEnabled && (auth.revision !== authorizedAt || !wasEnabled)) {
-          if (!this.#isStillAllowed(id, watcher.request, caller)) return true;
+          if (!this.#reauthorize(id, watcher.request, caller)) return true;
           authorizedAt = auth.revision;
           wasEnabled = true;
         }
-        const watching = notify ? this.#watching.get(id) : undefined;
-        if (watching !== undefined) watching.heard = true;
+        const state = progressNotify ? this.#watchers.get(id) : undefined;
+        if (state !== undefined) state.hasRecentEvents = true;
         if (this.#batcher.add(batch, events, revision, fanOut)) return true;
-        this.#held.add(watcher);
+        this.#paused.add(watcher);
         return false;
       },
       compacted: (watcher, compactRevision) => {
-        this.#watching.delete(id);
-        this.#held.delete(watcher);
+        this.#watchers.delete(id);
+        this.#paused.delete(watcher);
         this.#batcher.flush(batch);
-        this.#outbox.say(this.#response(id, 0, { canceled: true, compactRevision }));
+        this.#outbox.sendResponse(this.#response(id, 0, { canceled: true, compactRevision }));
         this.#endIfDone();
       },
     };
   }
 
   /** Cancels the watcher if it is not. */
-  #isStillAllowed(id: number, request: WatchRequest, caller: Caller): boolean {
+  #reauthorize(id: number, request: WatchRequest, caller: Caller): boolean {
     try {
       // A stream from before authentication was enabled may have a certificate.
-      (caller.author === null ? this.#context.access.callerOf(this.#call) : caller).read(request.key, request.rangeEnd);
+      (caller.principal === null ? this.#context.access.callerOf(this.#call) : caller).checkRead(
+        request.key,
+        request.rangeEnd,
+      );
       return true;
     } catch (error) {
       this.#context.audit?.record(this.#call, subjectFields(request), errorFor(error));
-      this.#cancel(id, asGrpcSays(errorFor(error)));
+      this.#cancel(id, formatGrpcStatus(errorFor(error)));
       return false;
     }
   }
 
   #cancel(id: number, cancelReason = ""): void {
-    const watching = this.#watching.get(id);
-    if (watching === undefined) return;
-    watching.watcher.cancel();
-    this.#watching.delete(id);
-    this.#held.delete(watching.watcher);
-    this.#batcher.flush(watching.batch);
+    const state = this.#watchers.get(id);
+    if (state === undefined) return;
+    state.watcher.cancel();
+    this.#watchers.delete(id);
+    this.#paused.delete(state.watcher);
+    this.#batcher.flush(state.batch);
     // A client that did not ask for this resumes from the last progress it was told, so it needs the queued events.
     if (cancelReason === "") this.#outbox.drop(id);
-    this.#outbox.say(this.#response(id, this.#context.replica.keyspace.revision, { canceled: true, cancelReason }));
+    this.#outbox.sendResponse(
+      this.#response(id, this.#context.replica.keyspace.revision, { canceled: true, cancelReason }),
+    );
     this.#endIfDone();
   }
 
   /** Nothing more will come from either side: once the last message is out, the stream is over. */
   #endIfDone(): void {
-    if (this.#clientDone && this.#watching.size === 0 && this.#outbox.isEmpty) this.#call.end();
+    if (this.#clientDone && this.#watchers.size === 0 && this.#outbox.isEmpty) this.#call.end();
   }
 
   /** The client reads again: go on where it was left. */
-  #emptied(): void {
-    const held = [...this.#held];
-    this.#held.clear();
+  #onOutboxEmpty(): void {
+    const paused = [...this.#paused];
+    this.#paused.clear();
     this.#batcher.flushAll();
-    for (const watcher of held) watcher.resume();
+    for (const watcher of paused) watcher.resume();
     this.#call.resume();
     this.#endIfDone();
   }
@@ -254,62 +266,62 @@ class WatchStream {
    * One answer for all watchers of the stream, and only if it is true: each has been told everything up to the revision
    * in it, and none waits for a later one. Otherwise there is none; clients ask again.
    */
-  #answerProgress(): void {
+  #handleProgressRequest(): void {
     const { revision } = this.#context.replica.keyspace;
-    if (!this.#outbox.isEmpty || !this.#areToldUpTo(revision)) return;
+    if (!this.#outbox.isEmpty || !this.#areAllSynced(revision)) return;
     this.#batcher.flushAll();
-    this.#outbox.say(this.#response(NO_WATCH_ID, revision, {}));
+    this.#outbox.sendResponse(this.#response(NO_WATCH_ID, revision, {}));
   }
 
   /** Looks at the watchers once a turn: there may be a million of them, and a client may ask thousands of times at once. */
-  #areToldUpTo(revision: number): boolean {
-    if (this.#told?.revision === revision) return this.#told.isTrue;
-    if (this.#told === null) {
+  #areAllSynced(revision: number): boolean {
+    if (this.#syncCache?.revision === revision) return this.#syncCache.allSynced;
+    if (this.#syncCache === null) {
       this.#context.clock.soon(() => {
-        this.#told = null;
+        this.#syncCache = null;
       });
     }
-    let isTrue = true;
-    for (const { watcher } of this.#watching.values()) {
-      isTrue = isToldUpTo(watcher, revision);
-      if (!isTrue) break;
+    let allSynced = true;
+    for (const { watcher } of this.#watchers.values()) {
+      allSynced = isSynced(watcher, revision);
+      if (!allSynced) break;
     }
-    this.#told = { revision, isTrue };
-    return isTrue;
+    this.#syncCache = { revision, allSynced };
+    return allSynced;
   }
 
   /** With up to a tenth more, so that watchers made together are not told together. */
-  #planProgress(): void {
+  #scheduleProgress(): void {
     if (this.#progressTimer !== null) return;
     const { clock, random, limits } = this.#context;
     const delayMs = limits.progressIntervalMs * (1 + random.uint32() / 2 ** 32 / 10);
     this.#progressTimer = clock.after(delayMs, () => {
       this.#progressTimer = null;
-      this.#tellProgress();
+      this.#notifyProgress();
     });
   }
 
-  #tellProgress(): void {
+  #notifyProgress(): void {
     this.#batcher.flushAll();
     const { revision } = this.#context.replica.keyspace;
-    let wanted = false;
-    for (const watching of this.#watching.values()) {
-      if (!watching.notify) continue;
-      wanted = true;
+    let hasSubscribers = false;
+    for (const state of this.#watchers.values()) {
+      if (!state.progressNotify) continue;
+      hasSubscribers = true;
       // Told of events since: it knows how far it has come.
-      if (!watching.heard && isToldUpTo(watching.watcher, revision) && this.#outbox.isEmpty) {
-        this.#outbox.say(this.#response(watching.id, revision, {}));
+      if (!state.hasRecentEvents && isSynced(state.watcher, revision) && this.#outbox.isEmpty) {
+        this.#outbox.sendResponse(this.#response(state.id, revision, {}));
       }
-      watching.heard = false;
+      state.hasRecentEvents = false;
     }
-    if (wanted) this.#planProgress();
+    if (hasSubscribers) this.#scheduleProgress();
   }
 
-  #over(): void {
+  #dispose(): void {
     this.#progressTimer?.cancel();
-    for (const { watcher } of this.#watching.values()) watcher.cancel();
-    this.#watching.clear();
-    this.#held.clear();
+    for (const { watcher } of this.#watchers.values()) watcher.cancel();
+    this.#watchers.clear();
+    this.#paused.clear();
   }
 
   #response(watchId: number, revision: number, content: Partial<WatchResponse>): WatchResponse {
@@ -328,12 +340,12 @@ class WatchStream {
 }
 
 /** It has been told of everything up to this revision, and its start is not behind it. */
-function isToldUpTo({ nextRevision, request }: Watcher, revision: number): boolean {
+function isSynced({ nextRevision, request }: Watcher, revision: number): boolean {
   return nextRevision === revision + 1 && request.startRevision <= revision;
 }
 
 /** etcd gives the reason of who may not watch as its library prints a status: clients look for these words. */
-function asGrpcSays({ status, message }: QuorateError): string {
+function formatGrpcStatus({ status, message }: QuorateError): string {
   const [name = ""] = Object.entries(GrpcStatus).find(([, code]) => code === status) ?? [];
   return `rpc error: code = ${name.charAt(0).toUpperCase()}${name.slice(1)} desc = ${message}`;
 }

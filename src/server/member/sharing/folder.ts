@@ -1,7 +1,7 @@
 /** The private folder of a shared data directory. It holds the host lock, the socket and the last host's settings. */
 import fs from "node:fs";
 import { join } from "node:path";
-import { placeInside } from "../../../shared/node/directory-lock.ts";
+import { socketLocationFor } from "../../../shared/node/directory-lock.ts";
 import { nodeDisk } from "../../../shared/node/disk.ts";
 import { isMissing, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
@@ -21,9 +21,9 @@ export interface SocketAddress {
 export async function socketAddress(dataDir: string): Promise<SocketAddress> {
   const folder = folderOf(dataDir);
   await makePrivate(folder);
-  const place = await placeInside(folder);
-  if (place.directory !== folder) await makePrivate(place.directory);
-  return { path: place.socketPath("quorate.sock"), close: () => place.close() };
+  const location = await socketLocationFor(folder);
+  if (location.directory !== folder) await makePrivate(location.directory);
+  return { path: location.socketPath("quorate.sock"), close: () => location.close() };
 }
 
 /** A socket is created with the umask's permissions, so only its folder protects it from the first moment. */

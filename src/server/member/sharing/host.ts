@@ -5,7 +5,7 @@
  * then takes the data directory's own lock as usual, which also excludes processes that do not share.
  */
 import { lockDirectory } from "../../../shared/node/directory-lock.ts";
-import { isTaken } from "../../persistence/errors.ts";
+import { isBusy } from "../../persistence/errors.ts";
 import { MemberThread } from "../thread/member-thread.ts";
 import { type EmbeddedMemberOptions, memberOptions } from "../thread/options.ts";
 import { folderOf, savedSettings, saveSettings, socketAddress } from "./folder.ts";
@@ -34,7 +34,7 @@ export async function tryHosting(
   signal: AbortSignal,
 ): Promise<Host | null> {
   const lock = await lockDirectory(folderOf(dataDir)).catch((error: unknown) => {
-    if (isTaken(error)) return null;
+    if (isBusy(error)) return null;
     throw error;
   });
   if (lock === null) return null;

@@ -1,6 +1,6 @@
 /** The gRPC server for the other processes of a shared data directory. Runs in the member's thread. */
 import fs from "node:fs";
-import { GrpcDoor } from "../../../shared/grpc/server.ts";
+import { GrpcServer } from "../../../shared/grpc/server.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { listenOnPath } from "../../../shared/node/directory-lock.ts";
 import { connectionOver } from "../../../shared/node/network.ts";
@@ -18,7 +18,7 @@ export async function serveSocket(
   calls: CallTable,
   maxConcurrentStreams = 10_000,
 ): Promise<() => Promise<void>> {
-  const grpc = new GrpcDoor({ ...calls, clock: nodeClock, isOwn: true, limits: { maxConcurrentStreams } });
+  const grpc = new GrpcServer({ ...calls, clock: nodeClock, isLocal: true, limits: { maxConcurrentStreams } });
   await fs.promises.rm(path, { force: true });
   const server = await listenOnPath(path, (socket) => grpc.accept(connectionOver(socket)));
   await fs.promises.chmod(path, 0o600);

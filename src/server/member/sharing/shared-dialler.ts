@@ -3,7 +3,7 @@ import { CallFailure, type Channel, type Dialler } from "../../../client/connect
 import { dialPath } from "../../../client/connection/grpc/grpc-dialler.ts";
 import { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { asError, isTaken, wrongDirectory } from "../../persistence/errors.ts";
+import { asError, isBusy, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
 import { PortChannel } from "../thread/port-channel.ts";
 import { socketAddress } from "./folder.ts";
@@ -63,7 +63,7 @@ export class SharedDialler implements Dialler {
     thread.calls.unref();
     thread.onFailed((reason) => {
       this.onFailed(reason);
-      channel.lose(reason);
+      channel.fail(reason);
     });
     return channel;
   }
@@ -109,7 +109,7 @@ export function directoryError(dataDir: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   const { message } = asError(error);
   return wrongDirectory(
-    isTaken(error)
+    isBusy(error)
       ? `cannot attach to a process that was started without shared: true: ${message}`
       : `cannot share ${dataDir}: ${message}; use a writable directory that belongs to this user`,
     error,

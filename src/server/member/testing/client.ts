@@ -46,9 +46,9 @@ export class TestClient {
     output: O,
     request: MessageInitShape<I>,
   ): Promise<MessageShape<O>> {
-    const answer = await this.raw(path, toBinary(input, create(input, request)));
-    if (!(answer instanceof Uint8Array)) throw new Error(`${path}: ${answer.code} ${answer.details}`);
-    return fromBinary(output, answer);
+    const response = await this.raw(path, toBinary(input, create(input, request)));
+    if (!(response instanceof Uint8Array)) throw new Error(`${path}: ${response.code} ${response.details}`);
+    return fromBinary(output, response);
   }
 
   /** How a call fails. @throws Error if it does not */
@@ -58,9 +58,9 @@ export class TestClient {
     request: MessageInitShape<I>,
     metadata: Record<string, string> = {},
   ): Promise<Failure> {
-    const answer = await this.raw(path, toBinary(input, create(input, request)), metadata);
-    if (answer instanceof Uint8Array) throw new Error(`${path} was expected to fail, but answered`);
-    return answer;
+    const response = await this.raw(path, toBinary(input, create(input, request)), metadata);
+    if (response instanceof Uint8Array) throw new Error(`${path} was expected to fail, but answered`);
+    return response;
   }
 
   /** All messages of a server's stream, and how it ended if not well. */
@@ -134,18 +134,18 @@ export class TestStream<I extends DescMessage, O extends DescMessage> {
       if (message !== undefined) return message;
       if (this.#failure !== null) throw new Error(`the stream failed: ${this.#failure.code} ${this.#failure.details}`);
       if (this.#ended) throw new Error("the stream ended");
-      await this.#change();
+      await this.#waitForChange();
     }
   }
 
   /** Messages that came and were not taken. */
-  get waiting(): number {
+  get unread(): number {
     return this.#received.length;
   }
 
   /** How the stream failed. */
   async failed(): Promise<Failure> {
-    while (this.#failure === null) await this.#change();
+    while (this.#failure === null) await this.#waitForChange();
     return this.#failure;
   }
 
@@ -157,7 +157,7 @@ export class TestStream<I extends DescMessage, O extends DescMessage> {
     return this.#output;
   }
 
-  #change(): Promise<void> {
+  #waitForChange(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
     });

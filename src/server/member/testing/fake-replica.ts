@@ -55,9 +55,9 @@ export class FakeReplica implements Replica {
   }
 
   /** Sets what the cluster looks like from here. */
-  become(situation: { leader?: MemberId; learner?: boolean }): void {
-    if (situation.leader !== undefined) this.#leader = situation.leader;
-    if (situation.learner !== undefined) this.#learners = situation.learner ? [this.memberId] : [];
+  setStatus(status: { leader?: MemberId; learner?: boolean }): void {
+    if (status.leader !== undefined) this.#leader = status.leader;
+    if (status.learner !== undefined) this.#learners = status.learner ? [this.memberId] : [];
     for (const handle of this.#handlers) handle();
   }
 

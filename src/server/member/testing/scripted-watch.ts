@@ -26,7 +26,7 @@ export class ScriptedCall implements BidiCall {
 
   onCancel(): void {}
 
-  inTurn(run: () => void): void {
+  scheduleWork(run: () => void): void {
     run();
   }
 

@@ -26,7 +26,7 @@ export class EmbeddedStore extends RemoteStore {
       diagnostics: nodeDiagnostics,
       ...limits,
       diallers: [diallerOf(channel)],
-      clock: attentiveClock(nodeClock, () => channel.hear()),
+      clock: attentiveClock(nodeClock, () => channel.poll()),
       random: nodeRandom(),
       busy: (isBusy) => (isBusy ? port.ref() : port.unref()),
     });
@@ -34,7 +34,7 @@ export class EmbeddedStore extends RemoteStore {
     this.#channel = channel;
     thread.onFailed((reason) => {
       this.fail(reason);
-      channel.lose(reason);
+      channel.fail(reason);
     });
   }
 

@@ -18,11 +18,11 @@ import { nullLogger } from "../../../shared/node/logger.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { nodeFlags } from "../memory-limit.ts";
 import { withOptionNames } from "./options.ts";
-import { type FromThread, STOP, type ThreadPlan, type ToThread } from "./protocol.ts";
-import { errorOf } from "./serialized-error.ts";
+import { type FromThread, STOP, type ThreadConfig, type ToThread } from "./protocol.ts";
+import { deserializeError } from "./serialized-error.ts";
 
 /** Longer than a member needs to hand leadership over and to write what is left. */
-const STOP_LIMIT_MS = 15_000;
+const STOP_TIMEOUT_MS = 15_000;
 const HEAP_REMEDY =
   "start Node with a larger --max-old-space-size, then delete data or lower quotaBackendBytes and historyBudgetBytes";
 
@@ -40,7 +40,7 @@ export class MemberThread {
   readonly #logger: Logger;
   readonly #exited = Promise.withResolvers<void>();
   readonly #started = Promise.withResolvers<void>();
-  #failed: ((reason: QuorateError) => void) | null = null;
+  #onFailed: ((reason: QuorateError) => void) | null = null;
   /** Why it ended, or is about to, without having been told to. */
   #reason: QuorateError | null = null;
   #stopping: Promise<void> | null = null;
@@ -58,12 +58,12 @@ export class MemberThread {
     const { WORKER_SCRIPT } = await import("./worker-script.ts");
     if (signal?.aborted === true) throw storeErrors.aborted("start", signal.reason);
     const thread = new MemberThread(WORKER_SCRIPT, options, socketPath);
-    const giveUp = (): void => thread.#giveUp(storeErrors.aborted("start", signal?.reason));
-    signal?.addEventListener("abort", giveUp, { once: true });
+    const onAbort = (): void => thread.#terminate(storeErrors.aborted("start", signal?.reason));
+    signal?.addEventListener("abort", onAbort, { once: true });
     try {
       await stayAlive(thread.#started.promise);
     } finally {
-      signal?.removeEventListener("abort", giveUp);
+      signal?.removeEventListener("abort", onAbort);
     }
     return thread;
   }
@@ -72,15 +72,23 @@ export class MemberThread {
     // Not imported, because every program that imports the library loads this file.
     const { MessageChannel } = process.getBuiltinModule("node:worker_threads");
     const { port1, port2 } = new MessageChannel();
-    const plan: ThreadPlan = { options, logs: logger !== undefined, nodeFlags: nodeFlags(), calls: port2, socketPath };
+    const config: ThreadConfig = {
+      options,
+      logs: logger !== undefined,
+      nodeFlags: nodeFlags(),
+      calls: port2,
+      socketPath,
+    };
     this.dataDir = options.dataDir;
     this.calls = port1;
     this.#logger = logger ?? WARNING_LOGGER;
-    this.#worker = launch(script, plan);
-    this.#worker.on("message", (message: FromThread) => this.#take(message));
+    this.#worker = launch(script, config);
+    this.#worker.on("message", (message: FromThread) => this.#handleMessage(message));
     // It could not be loaded, or its heap was full.
-    this.#worker.on("error", (error) => this.#end(this.#ended(isError(error) ? error : new Error(String(error)))));
-    this.#worker.on("exit", (code) => this.#exit(code));
+    this.#worker.on("error", (error) =>
+      this.#fail(this.#failureError(isError(error) ? error : new Error(String(error)))),
+    );
+    this.#worker.on("exit", (code) => this.#onExit(code));
     this.#worker.unref();
     // A thread that dies closes the port before it reports why. Pending calls then no longer keep the process alive.
     port1.once("close", () => this.#worker.ref());
@@ -88,7 +96,7 @@ export class MemberThread {
 
   /** Calls `handle` once, when the member has ended without having been told to. */
   onFailed(handle: (reason: QuorateError) => void): void {
-    this.#failed = handle;
+    this.#onFailed = handle;
     if (this.#reason !== null) handle(this.#reason);
   }
 
@@ -103,62 +111,64 @@ export class MemberThread {
     if (this.#reason !== null || this.#stopping !== null) return;
     const drained = new Int32Array(new SharedArrayBuffer(4));
     this.#worker.postMessage({ drained } satisfies ToThread);
-    Atomics.wait(drained, 0, 0, STOP_LIMIT_MS);
+    Atomics.wait(drained, 0, 0, STOP_TIMEOUT_MS);
   }
 
   async #stop(): Promise<void> {
-    this.#failed = null;
+    this.#onFailed = null;
     this.#worker.postMessage(STOP);
-    const late = new Error(`shutdown timed out after ${STOP_LIMIT_MS / 1000} s; acknowledged writes are safe`);
-    const limit = setTimeout(() => this.#giveUp(this.#ended(late)), STOP_LIMIT_MS);
+    const timeoutError = new Error(
+      `shutdown timed out after ${STOP_TIMEOUT_MS / 1000} s; acknowledged writes are safe`,
+    );
+    const timer = setTimeout(() => this.#terminate(this.#failureError(timeoutError)), STOP_TIMEOUT_MS);
     await this.#exited.promise;
-    clearTimeout(limit);
+    clearTimeout(timer);
   }
 
-  #take(message: FromThread): void {
+  #handleMessage(message: FromThread): void {
     switch (message.is) {
       case "started":
         this.#hasStarted = true;
         return this.#started.resolve();
       case "refused": {
         const { error } = message;
-        const refused = errorOf({ ...error, message: withOptionNames(error.message) });
-        return this.#end(refused instanceof QuorateError ? refused : this.#ended(refused, "cannot start"));
+        const refused = deserializeError({ ...error, message: withOptionNames(error.message) });
+        return this.#fail(refused instanceof QuorateError ? refused : this.#failureError(refused, "cannot start"));
       }
       case "failed":
-        return this.#end(this.#ended(errorOf(message.error)));
+        return this.#fail(this.#failureError(deserializeError(message.error)));
       case "log":
         return this.#logger[message.level](message.fields, message.message);
     }
   }
 
-  #giveUp(reason: QuorateError): void {
-    this.#end(reason);
+  #terminate(reason: QuorateError): void {
+    this.#fail(reason);
     void this.#worker.terminate();
   }
 
   /** The first reason is the one that counts: others follow from it. */
-  #end(reason: QuorateError): void {
+  #fail(reason: QuorateError): void {
     if (this.#reason !== null) return;
     this.#reason = reason;
     const wasStopping = this.#stopping !== null;
-    this.#failed?.(reason);
-    this.#failed = null;
+    this.#onFailed?.(reason);
+    this.#onFailed = null;
     // Before that, `start` rejects with it.
     if (this.#hasStarted) this.#logger.error({}, `${wasStopping ? "could not stop cleanly: " : ""}${reason.message}`);
   }
 
-  #exit(code: number): void {
-    if (this.#stopping === null) this.#end(this.#ended(new Error(`its thread exited with code ${code}`)));
+  #onExit(code: number): void {
+    if (this.#stopping === null) this.#fail(this.#failureError(new Error(`its thread exited with code ${code}`)));
     // Only now is its data directory free again.
     if (this.#reason !== null) this.#started.reject(this.#reason);
     this.calls.close();
     this.#exited.resolve();
   }
 
-  #ended(cause: Error, what = "has stopped"): QuorateError {
+  #failureError(cause: Error, description = "has stopped"): QuorateError {
     const isOutOfMemory = "code" in cause && cause.code === "ERR_WORKER_OUT_OF_MEMORY";
-    const message = `the member in ${this.dataDir} ${what}: ${cause.message}${isOutOfMemory ? `; ${HEAP_REMEDY}` : ""}`;
+    const message = `the member in ${this.dataDir} ${description}: ${cause.message}${isOutOfMemory ? `; ${HEAP_REMEDY}` : ""}`;
     return new QuorateError("MEMBER_FAILED", GrpcStatus.internal, message, { cause });
   }
 }
@@ -169,14 +179,14 @@ const LOADER = `
   process.getBuiltinModule("node:vm").compileFunction(workerData.script, [], { filename: "quorate-member.js" })();
 `;
 
-function launch(script: URL | string, plan: ThreadPlan): Worker {
+function launch(script: URL | string, config: ThreadConfig): Worker {
   const isBundled = typeof script === "string";
   const { Worker } = process.getBuiltinModule("node:worker_threads");
   return new Worker(isBundled ? LOADER : script, {
     eval: isBundled,
     name: "quorate-member",
-    workerData: isBundled ? { ...plan, script } : plan,
-    transferList: [plan.calls],
+    workerData: isBundled ? { ...config, script } : config,
+    transferList: [config.calls],
     // The application's flags (`--eval`, `--input-type`, `--import`) apply to its own code only.
     execArgv: [],
   });

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MessageChannel, receiveMessageOnPort } from "node:worker_threads";
 import fc from "fast-check";
-import { type Parcel, Parcels, unpack } from "./message-batch.ts";
-import type { FromMember, FromProgram } from "./protocol.ts";
+import { type MessageBatch, MessageBatcher, unpack } from "./message-batch.ts";
+import type { FromApplication, FromMember } from "./protocol.ts";
 
-type Message = FromMember | FromProgram;
+type Message = FromMember | FromApplication;
 
 const message = fc
   .tuple(fc.maxSafeNat(), fc.string({ unit: "binary" }))
@@ -23,17 +23,17 @@ const batch = fc.array(fc.tuple(message, fc.uint8Array({ maxLength: 1_500, size:
 test("the messages of one event travel as one parcel, in order, each with its own bytes", async (t) => {
   const { port1, port2 } = new MessageChannel();
   t.after(() => port1.close());
-  const parcels = new Parcels<Message>(port1, { afterEvent: queueMicrotask });
+  const parcels = new MessageBatcher<Message>(port1, { afterEvent: queueMicrotask });
   const forms = new Set<string>();
   await fc.assert(
     fc.asyncProperty(batch, async (sent) => {
       for (const each of sent) parcels.add(...each);
       await Promise.resolve();
-      const parcel = receiveMessageOnPort(port2)?.message as Parcel;
+      const batch = receiveMessageOnPort(port2)?.message as MessageBatch;
       assert.equal(receiveMessageOnPort(port2), undefined);
-      forms.add(typeof parcel);
+      forms.add(typeof batch);
       const seen: [Message, Uint8Array][] = [];
-      unpack(parcel, (...each) => seen.push(each));
+      unpack(batch, (...each) => seen.push(each));
       assert.deepEqual(seen, sent);
     }),
   );

@@ -7,12 +7,12 @@
 import { Buffer } from "node:buffer";
 import type { MessagePort } from "node:worker_threads";
 import type { Clock } from "../../../environment.ts";
-import type { FromMember, FromProgram } from "./protocol.ts";
+import type { FromApplication, FromMember } from "./protocol.ts";
 
 /** Encoded messages: a Latin-1 string if they are small, otherwise a transferred buffer. */
-export type Parcel = string | ArrayBuffer;
+export type MessageBatch = string | ArrayBuffer;
 
-type AnyMessage = FromProgram | FromMember;
+type AnyMessage = FromApplication | FromMember;
 
 /** Messages whose only field is the ID. All others have the kind -1 and are sent as JSON. */
 const KINDS: readonly AnyMessage["is"][] = ["request", "cancel", "reply", "answer", "reopen"];
@@ -21,7 +21,7 @@ const MAX_STRING_BYTES = 4096;
 const NOTHING = new Uint8Array(0);
 
 /** Collects messages, and sends them at the end of the current event. */
-export class Parcels<Message extends AnyMessage> {
+export class MessageBatcher<Message extends AnyMessage> {
   readonly #port: Pick<MessagePort, "postMessage">;
   readonly #clock: Pick<Clock, "afterEvent">;
   readonly #scratch = Buffer.allocUnsafeSlow(MAX_STRING_BYTES);
@@ -67,10 +67,10 @@ export class Parcels<Message extends AnyMessage> {
 
 /** Calls `take` with each message of a parcel, in order. */
 export function unpack<Message extends AnyMessage>(
-  parcel: Parcel,
+  batch: MessageBatch,
   take: (message: Message, bytes: Uint8Array) => void,
 ): void {
-  const all = typeof parcel === "string" ? Buffer.from(parcel, "latin1") : Buffer.from(parcel);
+  const all = typeof batch === "string" ? Buffer.from(batch, "latin1") : Buffer.from(batch);
   for (let at = 0; at < all.length; ) {
     const kind = all.readInt8(at);
     const start = at + HEADER_BYTES + all.readUInt32LE(at + 9);

@@ -27,17 +27,17 @@ describe("what is taken where nothing is said", () => {
     assert.deepEqual(options.listenPeerUrls, ["http://10.0.0.2:2380"]);
     assert.deepEqual(options.initialAdvertisePeerUrls, ["http://10.0.0.2:2380"]);
     assert.deepEqual(options.advertiseClientUrls, ["http://10.0.0.2:2379"]);
-    const behind = memberOptions({ name: "b", initialCluster: three, listenPeerUrls: ["http://0.0.0.0:2380"] });
-    assert.deepEqual(behind.listenPeerUrls, ["http://0.0.0.0:2380"]);
-    assert.deepEqual(behind.initialAdvertisePeerUrls, ["http://10.0.0.2:2380"]);
+    const wildcard = memberOptions({ name: "b", initialCluster: three, listenPeerUrls: ["http://0.0.0.0:2380"] });
+    assert.deepEqual(wildcard.listenPeerUrls, ["http://0.0.0.0:2380"]);
+    assert.deepEqual(wildcard.initialAdvertisePeerUrls, ["http://10.0.0.2:2380"]);
   });
 });
 
 test("what a member says of flags is said of options, and commands stay as they are", () => {
-  const said =
+  const message =
     "--engine is paxos; start it with --initial-cluster-state existing, or run: quorate member add a --peer-urls=u";
   assert.equal(
-    withOptionNames(said),
+    withOptionNames(message),
     "engine is paxos; start it with initialClusterState existing, or run: quorate member add a --peer-urls=u",
   );
 });
@@ -97,7 +97,7 @@ describe("what cannot be used is refused by its name", () => {
     ["half a logger", { logger: { info() {} } }, /^start: logger is .* debug, info, warn and error/],
     ["what cannot be shown", { name: 1n }, /^start: name is 1n: give a string/],
   ];
-  for (const [what, options, message] of cases) {
-    test(what, () => assert.throws(() => memberOptions(options), { code: "INVALID_ARGUMENT", message }));
+  for (const [title, options, message] of cases) {
+    test(title, () => assert.throws(() => memberOptions(options), { code: "INVALID_ARGUMENT", message }));
   }
 });

@@ -48,21 +48,21 @@ const DEFAULT_HEARTBEAT_MS = 100;
 const HEARTBEATS_PER_ELECTION = 5;
 
 /** @throws QuorateError INVALID_ARGUMENT naming the option that cannot be used */
-export function memberOptions(told: EmbeddedMemberOptions): MemberOptions {
-  const options = checkOptions("start", told, EMBEDDED_MEMBER);
+export function memberOptions(given: EmbeddedMemberOptions): MemberOptions {
+  const options = checkOptions("start", given, EMBEDDED_MEMBER);
   const { initialCluster, initialClusterState = "new", listenClientUrls = [] } = options;
   const name = nameOf(options);
   const own = initialCluster === undefined ? [] : ownUrls(name, initialCluster);
   const listenPeerUrls = options.listenPeerUrls ?? own;
   const advertised = options.initialAdvertisePeerUrls ?? (own.length > 0 ? own : listenPeerUrls);
-  refuseUnreachable("initialAdvertisePeerUrls", "listenPeerUrls", advertised);
+  rejectUnreachable("initialAdvertisePeerUrls", "listenPeerUrls", advertised);
   if (own.length > 0 && (own.length !== advertised.length || !own.every((url) => advertised.includes(url)))) {
     throw storeErrors.invalidArgument(
-      `initialAdvertisePeerUrls is ${shown(advertised)}, but initialCluster has ${name} at ${shown(own)}: make them equal`,
+      `initialAdvertisePeerUrls is ${formatUrls(advertised)}, but initialCluster has ${name} at ${formatUrls(own)}: make them equal`,
     );
   }
   const advertiseClientUrls = options.advertiseClientUrls ?? listenClientUrls;
-  refuseUnreachable("advertiseClientUrls", "listenClientUrls", advertiseClientUrls);
+  rejectUnreachable("advertiseClientUrls", "listenClientUrls", advertiseClientUrls);
   if (initialClusterState === "existing" && (initialCluster?.length ?? 0) < 2) {
     throw storeErrors.invalidArgument(
       'initialClusterState is "existing": list the running cluster\'s members and this member in initialCluster',
@@ -116,7 +116,7 @@ function ownUrls(name: string, cluster: readonly InitialMember[]): readonly stri
 }
 
 /** Others cannot go to an address that only means "all of this machine", nor to a port that is not chosen yet. */
-function refuseUnreachable(name: string, source: string, urls: readonly string[]): void {
+function rejectUnreachable(name: string, source: string, urls: readonly string[]): void {
   const wrong = urls.find((url) => {
     if (socketPathOf(url) !== null) return false;
     const { hostname, port } = new URL(url);
@@ -132,6 +132,6 @@ function namesIn(cluster: readonly InitialMember[]): string {
   return cluster.map(({ name }) => name).join(", ") || "nobody";
 }
 
-function shown(urls: readonly string[]): string {
+function formatUrls(urls: readonly string[]): string {
   return urls.join(", ") || "empty";
 }

@@ -6,36 +6,36 @@ import type { BidiCall, Method } from "../grpc-listener.ts";
 import { errorFor } from "../messages.ts";
 import { type FromMember, type Metadata, REPLY_COST, WINDOW_BYTES } from "./protocol.ts";
 
-export interface PortCallPorts {
+export interface PortCallContext {
   readonly clock: Pick<Clock, "soon">;
   /** Where large answers wait for their turn. */
   readonly flow: Flow;
-  tell(message: FromMember, bytes?: Uint8Array): void;
-  over(id: number): void;
+  sendEnd(message: FromMember, bytes?: Uint8Array): void;
+  onClosed(id: number): void;
 }
 
 export class PortCall implements BidiCall {
-  readonly isOwn = true;
+  readonly isLocal = true;
   readonly #id: number;
   readonly #method: Method;
   readonly #metadata: Metadata;
-  readonly #ports: PortCallPorts;
-  #isOver = false;
+  readonly #context: PortCallContext;
+  #isClosed = false;
   /** A call that takes one request has it. */
   #hasRequest = false;
   #isPaused = false;
   #waiting: Uint8Array[] = [];
   /** Of its replies, what the program has not taken yet. */
-  #untaken = 0;
+  #unconsumedBytes = 0;
   #onCancel: (() => void)[] = [];
   #onMessage: ((message: Uint8Array) => void) | null = null;
   #onDrain: (() => void) | null = null;
 
-  constructor(id: number, method: Method, metadata: Metadata, ports: PortCallPorts) {
+  constructor(id: number, method: Method, metadata: Metadata, context: PortCallContext) {
     this.#id = id;
     this.#method = method;
     this.#metadata = metadata;
-    this.#ports = ports;
+    this.#context = context;
   }
 
   get path(): string {
@@ -43,11 +43,11 @@ export class PortCall implements BidiCall {
   }
 
   get cancelled(): boolean {
-    return this.#isOver;
+    return this.#isClosed;
   }
 
   get writable(): boolean {
-    return !this.#isOver && this.#untaken < WINDOW_BYTES;
+    return !this.#isClosed && this.#unconsumedBytes < WINDOW_BYTES;
   }
 
   metadata(name: string): string | null {
@@ -55,18 +55,18 @@ export class PortCall implements BidiCall {
   }
 
   onCancel(handle: () => void): void {
-    if (this.#isOver) handle();
+    if (this.#isClosed) handle();
     else this.#onCancel.push(handle);
   }
 
-  inTurn(run: () => void): void {
-    this.#ports.flow.add(() => this.#guarded(run));
+  scheduleWork(run: () => void): void {
+    this.#context.flow.add(() => this.#guarded(run));
   }
 
   write(message: Uint8Array): boolean {
-    if (this.#isOver) return false;
-    this.#untaken += message.length + REPLY_COST;
-    this.#ports.tell({ is: "reply", id: this.#id }, message);
+    if (this.#isClosed) return false;
+    this.#unconsumedBytes += message.length + REPLY_COST;
+    this.#context.sendEnd({ is: "reply", id: this.#id }, message);
     return this.writable;
   }
 
@@ -75,13 +75,13 @@ export class PortCall implements BidiCall {
   }
 
   end(error?: QuorateError): void {
-    if (this.#isOver) return;
-    if (error === undefined) this.#ports.tell({ is: "end", id: this.#id, error: null });
+    if (this.#isClosed) return;
+    if (error === undefined) this.#context.sendEnd({ is: "end", id: this.#id, error: null });
     else {
       const { status, message: text } = error;
-      const tell = (): void => this.#ports.tell({ is: "end", id: this.#id, error: { status, text } });
+      const sendEnd = (): void => this.#context.sendEnd({ is: "end", id: this.#id, error: { status, text } });
       // When a member fails, so do its calls, and before: the program shall hear of the reason first.
-      this.#ports.clock.soon(tell);
+      this.#context.clock.soon(sendEnd);
     }
     this.#close();
   }
@@ -99,7 +99,7 @@ export class PortCall implements BidiCall {
 
   resume(): void {
     this.#isPaused = false;
-    while (!this.#isPaused && !this.#isOver) {
+    while (!this.#isPaused && !this.#isClosed) {
       const message = this.#waiting.shift();
       if (message === undefined) return;
       this.#guarded(() => this.#onMessage?.(message));
@@ -113,7 +113,7 @@ export class PortCall implements BidiCall {
   }
 
   request(bytes: Uint8Array): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     const method = this.#method;
     if (method.kind === "bidi") {
       this.#waiting.push(bytes);
@@ -129,31 +129,31 @@ export class PortCall implements BidiCall {
       if (method.kind === "serverStream") return method.handle(bytes, this);
       method.handle(bytes, this, (error, response) => {
         if (error !== null) this.end(error);
-        else this.#answer(response);
+        else this.#respond(response);
       });
     });
   }
 
-  taken(bytes: number): void {
+  onConsumed(bytes: number): void {
     const wasWritable = this.writable;
-    this.#untaken -= bytes;
+    this.#unconsumedBytes -= bytes;
     if (!wasWritable && this.writable) this.#guarded(() => this.#onDrain?.());
   }
 
   cancel(): void {
-    if (!this.#isOver) this.#close();
+    if (!this.#isClosed) this.#close();
   }
 
-  #answer(response: Uint8Array): void {
-    if (this.#isOver) return;
-    this.#ports.tell({ is: "answer", id: this.#id }, response);
+  #respond(response: Uint8Array): void {
+    if (this.#isClosed) return;
+    this.#context.sendEnd({ is: "answer", id: this.#id }, response);
     this.#close();
   }
 
   #close(): void {
-    this.#isOver = true;
+    this.#isClosed = true;
     this.#waiting = [];
-    this.#ports.over(this.#id);
+    this.#context.onClosed(this.#id);
     const handlers = this.#onCancel;
     this.#onCancel = [];
     for (const handle of handlers) this.#guarded(handle);

@@ -9,13 +9,13 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { Method as WireMethod } from "../../../shared/wire/methods.ts";
 import type { BidiCall, Call, Method, StreamCall } from "../grpc-listener.ts";
-import { Parcels } from "./message-batch.ts";
+import { MessageBatcher } from "./message-batch.ts";
 import { PortChannel } from "./port-channel.ts";
-import { PortDoor } from "./port-server.ts";
+import { PortServer } from "./port-server.ts";
 import { WINDOW_BYTES } from "./protocol.ts";
 
 const NOTHING = new Uint8Array(0);
-const MOST_BYTES = 4 * WINDOW_BYTES;
+const MAX_RECEIVE_BYTES = 4 * WINDOW_BYTES;
 
 /** Texts as messages. */
 function method(path: string): WireMethod<string, string> {
@@ -33,21 +33,21 @@ function method(path: string): WireMethod<string, string> {
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-interface Room extends AsyncDisposable {
+interface Fixture extends AsyncDisposable {
   readonly channel: PortChannel;
-  readonly door: PortDoor;
+  readonly server: PortServer;
 }
 
-function room(...methods: readonly Method[]): Room {
+function setUp(...methods: readonly Method[]): Fixture {
   const { port1, port2 } = new MessageChannel();
-  const door = new PortDoor({ port: port2, clock: nodeClock, methods, maxReceiveBytes: MOST_BYTES });
+  const server = new PortServer({ port: port2, clock: nodeClock, methods, maxReceiveBytes: MAX_RECEIVE_BYTES });
   const channel = new PortChannel("embedded", port1, nodeClock);
   return {
     channel,
-    door,
+    server,
     [Symbol.asyncDispose]: async () => {
       channel.close();
-      await door.close(0);
+      await server.close(0);
       port1.close();
     },
   };
@@ -56,14 +56,17 @@ function room(...methods: readonly Method[]): Room {
 const echo: Method = {
   kind: "unary",
   path: "/echo",
-  handle: (request, call, answer) =>
-    answer(null, utf8(`${call.metadata("who")}: ${new TextDecoder().decode(request)}`)),
+  handle: (request, call, respond) =>
+    respond(null, utf8(`${call.metadata("who")}: ${new TextDecoder().decode(request)}`)),
 };
 
 /** Never answers; tells of its calls. */
-function silent(): { method: Method; begun: Promise<Call> } {
-  const begun = Promise.withResolvers<Call>();
-  return { method: { kind: "unary", path: "/silent", handle: (_, call) => begun.resolve(call) }, begun: begun.promise };
+function silent(): { method: Method; started: Promise<Call> } {
+  const started = Promise.withResolvers<Call>();
+  return {
+    method: { kind: "unary", path: "/silent", handle: (_, call) => started.resolve(call) },
+    started: started.promise,
+  };
 }
 
 function failed(promise: Promise<unknown>): Promise<CallFailure> {
@@ -74,26 +77,26 @@ function failed(promise: Promise<unknown>): Promise<CallFailure> {
 }
 
 function refusing(error: () => Error): Method {
-  return { kind: "unary", path: "/refusing", handle: (_request, _call, answer) => answer(error() as never, NOTHING) };
+  return { kind: "unary", path: "/refusing", handle: (_request, _call, respond) => respond(error() as never, NOTHING) };
 }
 
 describe("a call", () => {
   test("has its own answer, with what was sent beside it", async () => {
-    await using at = room(echo);
+    await using fixture = setUp(echo);
     const texts = Array.from({ length: 100 }, (_, i) => String(i));
-    const answers = await Promise.all(
-      texts.map((text) => at.channel.call(method("/echo"), text, { timeoutMs: 5_000, metadata: { who: "me" } })),
+    const responses = await Promise.all(
+      texts.map((text) => fixture.channel.call(method("/echo"), text, { timeoutMs: 5_000, metadata: { who: "me" } })),
     );
     assert.deepEqual(
-      answers,
+      responses,
       texts.map((text) => `me: ${text}`),
     );
-    assert.equal(at.door.calls, 0);
+    assert.equal(fixture.server.calls, 0);
   });
 
   test("that is refused has etcd's code by its text", async () => {
-    await using at = room(refusing(etcdErrors.keyNotProvided));
-    const failure = await failed(at.channel.call(method("/refusing"), "", { timeoutMs: 5_000 }));
+    await using fixture = setUp(refusing(etcdErrors.keyNotProvided));
+    const failure = await failed(fixture.channel.call(method("/refusing"), "", { timeoutMs: 5_000 }));
     assert.deepEqual(
       [failure.code, failure.message, failure.mayHaveArrived],
       ["KEY_NOT_PROVIDED", etcdErrors.keyNotProvided().message, true],
@@ -108,36 +111,43 @@ describe("a call", () => {
         throw new Error("oh");
       },
     };
-    await using at = room(throwing);
-    assert.equal((await failed(at.channel.call(method("/throwing"), "", { timeoutMs: 5_000 }))).code, "INTERNAL");
-    assert.equal((await failed(at.channel.call(method("/nobody"), "", { timeoutMs: 5_000 }))).code, "UNIMPLEMENTED");
-    const large = "x".repeat(MOST_BYTES + 1);
-    const failure = await failed(at.channel.call(method("/throwing"), large, { timeoutMs: 5_000 }));
+    await using fixture = setUp(throwing);
+    assert.equal((await failed(fixture.channel.call(method("/throwing"), "", { timeoutMs: 5_000 }))).code, "INTERNAL");
+    assert.equal(
+      (await failed(fixture.channel.call(method("/nobody"), "", { timeoutMs: 5_000 }))).code,
+      "UNIMPLEMENTED",
+    );
+    const large = "x".repeat(MAX_RECEIVE_BYTES + 1);
+    const failure = await failed(fixture.channel.call(method("/throwing"), large, { timeoutMs: 5_000 }));
     assert.equal(failure.code, "REQUEST_TOO_LARGE");
   });
 
   test("that is late or given up is rejected at once, and its service told", async () => {
-    const { method: never, begun } = silent();
-    await using at = room(never);
-    const late = failed(at.channel.call(method("/silent"), "", { timeoutMs: 20 }));
-    const call = await begun;
-    const told = new Promise<void>((resolve) => call.onCancel(resolve));
+    const { method: never, started } = silent();
+    await using fixture = setUp(never);
+    const late = failed(fixture.channel.call(method("/silent"), "", { timeoutMs: 20 }));
+    const call = await started;
+    const cancelled = new Promise<void>((resolve) => call.onCancel(resolve));
     assert.deepEqual([(await late).code, (await late).mayHaveArrived], ["DEADLINE_EXCEEDED", true]);
-    await told;
+    await cancelled;
 
     const control = new AbortController();
-    const given = failed(at.channel.call(method("/silent"), "", { timeoutMs: 5_000, signal: control.signal }));
+    const aborted = failed(fixture.channel.call(method("/silent"), "", { timeoutMs: 5_000, signal: control.signal }));
     control.abort();
-    assert.deepEqual([(await given).code, (await given).mayHaveArrived], ["CANCELLED", true]);
-    const before = await failed(
-      at.channel.call(method("/silent"), "", { timeoutMs: 5_000, signal: AbortSignal.abort() }),
+    assert.deepEqual([(await aborted).code, (await aborted).mayHaveArrived], ["CANCELLED", true]);
+    const alreadyAborted = await failed(
+      fixture.channel.call(method("/silent"), "", { timeoutMs: 5_000, signal: AbortSignal.abort() }),
     );
-    assert.equal(before.mayHaveArrived, false);
+    assert.equal(alreadyAborted.mayHaveArrived, false);
   });
 
   test("whose request or answer cannot be coded says so", async () => {
-    await using at = room({ kind: "unary", path: "/n", handle: (_q, _c, answer) => answer(null, utf8("nonsense")) });
-    const failure = await failed(at.channel.call(method("/n"), "", { timeoutMs: 5_000 }));
+    await using fixture = setUp({
+      kind: "unary",
+      path: "/n",
+      handle: (_q, _c, respond) => respond(null, utf8("nonsense")),
+    });
+    const failure = await failed(fixture.channel.call(method("/n"), "", { timeoutMs: 5_000 }));
     assert.equal(failure.code, "MALFORMED_RESPONSE");
     const wrong = {
       ...method("/n"),
@@ -145,51 +155,51 @@ describe("a call", () => {
         throw new Error("no");
       },
     };
-    const unsent = await failed(at.channel.call(wrong, "", { timeoutMs: 5_000 }));
+    const unsent = await failed(fixture.channel.call(wrong, "", { timeoutMs: 5_000 }));
     assert.deepEqual([unsent.code, unsent.mayHaveArrived], ["INVALID_ARGUMENT", false]);
   });
 
   test("whose member is lost may have arrived; one after that has not", async () => {
-    const { method: never, begun } = silent();
-    await using at = room(never);
+    const { method: never, started } = silent();
+    await using fixture = setUp(never);
     const reasons: string[] = [];
-    at.channel.onLost(({ message }) => reasons.push(message));
-    const open = failed(at.channel.call(method("/silent"), "", { timeoutMs: 5_000 }));
-    await begun;
-    at.channel.lose(new Error("it broke"));
-    at.channel.lose(new Error("twice"));
+    fixture.channel.onLost(({ message }) => reasons.push(message));
+    const open = failed(fixture.channel.call(method("/silent"), "", { timeoutMs: 5_000 }));
+    await started;
+    fixture.channel.fail(new Error("it broke"));
+    fixture.channel.fail(new Error("twice"));
     assert.deepEqual(
       [(await open).code, (await open).message, (await open).mayHaveArrived],
       ["UNAVAILABLE", "embedded: it broke", true],
     );
-    const late = await failed(at.channel.call(method("/silent"), "", { timeoutMs: 5_000 }));
+    const late = await failed(fixture.channel.call(method("/silent"), "", { timeoutMs: 5_000 }));
     assert.deepEqual([late.message, late.mayHaveArrived], ["embedded: it broke", false]);
     assert.deepEqual(reasons, ["it broke"]);
   });
 });
 
 test("what has come is heard before its turn, in its order", async () => {
-  await using at = room(echo);
-  const heard: string[] = [];
-  const first = at.channel.call(method("/echo"), "1", { timeoutMs: 5_000 }).then((text) => heard.push(text));
+  await using fixture = setUp(echo);
+  const received: string[] = [];
+  const first = fixture.channel.call(method("/echo"), "1", { timeoutMs: 5_000 }).then((text) => received.push(text));
   await first;
-  assert.equal(at.channel.hear(), false);
+  assert.equal(fixture.channel.poll(), false);
   const { port1, port2 } = new MessageChannel();
   const channel = new PortChannel("x", port1, nodeClock);
   const replies: string[] = [];
   const ended: unknown[] = [];
   channel.open(method("/s"), { reply: (text) => replies.push(text), ended: (error) => ended.push(error) });
-  const parcels = new Parcels(port2, nodeClock);
+  const batcher = new MessageBatcher(port2, nodeClock);
   for (const text of ["a", "bc"]) {
-    parcels.add({ is: "reply", id: 1 }, utf8(text));
+    batcher.add({ is: "reply", id: 1 }, utf8(text));
     await Promise.resolve();
   }
-  parcels.add({ is: "end", id: 1, error: null });
+  batcher.add({ is: "end", id: 1, error: null });
   await Promise.resolve();
   assert.deepEqual(replies, []);
-  assert.equal(channel.hear(), true);
+  assert.equal(channel.poll(), true);
   assert.deepEqual([replies, ended], [["a", "bc"], [null]]);
-  assert.equal(channel.hear(), false);
+  assert.equal(channel.poll(), false);
   channel.close();
   port1.close();
 });
@@ -200,7 +210,7 @@ describe("a stream", () => {
   }
 
   test("carries messages both ways until the member ends it", async () => {
-    await using at = room(
+    await using fixture = setUp(
       bidi((call) => {
         call.onMessage((bytes) => {
           const text = new TextDecoder().decode(bytes);
@@ -210,21 +220,21 @@ describe("a stream", () => {
       }),
     );
     const seen: unknown[] = [];
-    const over = Promise.withResolvers<void>();
-    const stream = at.channel.open(method("/bidi"), {
+    const done = Promise.withResolvers<void>();
+    const stream = fixture.channel.open(method("/bidi"), {
       reply: (text) => seen.push(text),
       ended: (error) => {
         seen.push(error);
-        over.resolve();
+        done.resolve();
       },
     });
     for (const text of ["a", "b", "c", "end", "late"]) stream.send(text);
-    await over.promise;
+    await done.promise;
     assert.deepEqual(seen, ["A", "B", "C", null]);
   });
 
   test("ends with an error when a service refuses, an answer cannot be read, or the member is lost", async () => {
-    await using at = room(
+    await using fixture = setUp(
       bidi((call) =>
         call.onMessage((bytes) => {
           const text = new TextDecoder().decode(bytes);
@@ -235,7 +245,7 @@ describe("a stream", () => {
     );
     const open = (): { send(text: string): void; ended: Promise<CallFailure | null> } => {
       const { promise, resolve } = Promise.withResolvers<CallFailure | null>();
-      const stream = at.channel.open(method("/bidi"), { reply: () => undefined, ended: resolve });
+      const stream = fixture.channel.open(method("/bidi"), { reply: () => undefined, ended: resolve });
       return { send: (text) => stream.send(text), ended: promise };
     };
     const [refused, unreadable, lost] = [open(), open(), open()];
@@ -243,10 +253,10 @@ describe("a stream", () => {
     unreadable.send("nonsense");
     assert.equal((await refused.ended)?.code, "NO_LEADER");
     assert.equal((await unreadable.ended)?.code, "MALFORMED_RESPONSE");
-    at.channel.lose(new Error("gone"));
+    fixture.channel.fail(new Error("gone"));
     assert.equal((await lost.ended)?.code, "UNAVAILABLE");
     let early = true;
-    const after = at.channel.open(method("/bidi"), {
+    const after = fixture.channel.open(method("/bidi"), {
       reply: () => undefined,
       ended: (error) => assert.deepEqual([early, error?.mayHaveArrived], [false, false]),
     });
@@ -256,43 +266,43 @@ describe("a stream", () => {
   });
 
   test("is held back at the member while its program does not take it", async () => {
-    const piece = new Uint8Array(WINDOW_BYTES / 8);
-    const PIECES = 64;
+    const chunk = new Uint8Array(WINDOW_BYTES / 8);
+    const CHUNKS = 64;
     let written = 0;
-    const held = Promise.withResolvers<void>();
-    await using at = room({
+    const blocked = Promise.withResolvers<void>();
+    await using fixture = setUp({
       kind: "serverStream",
       path: "/pages",
       handle: (_request: Uint8Array, call: StreamCall) => {
         const write = (): void => {
-          while (call.writable && written < PIECES) {
-            call.write(piece);
+          while (call.writable && written < CHUNKS) {
+            call.write(chunk);
             written++;
           }
-          if (written === PIECES) call.end();
-          else held.resolve();
+          if (written === CHUNKS) call.end();
+          else blocked.resolve();
         };
         call.onDrain(write);
         write();
       },
     });
-    let taken = 0;
-    const over = Promise.withResolvers<CallFailure | null>();
-    const stream = at.channel.open(method("/pages"), { reply: () => taken++, ended: over.resolve });
+    let consumed = 0;
+    const done = Promise.withResolvers<CallFailure | null>();
+    const stream = fixture.channel.open(method("/pages"), { reply: () => consumed++, ended: done.resolve });
     stream.pause();
     stream.send("");
-    await held.promise;
+    await blocked.promise;
     await delay(20);
-    assert.deepEqual([written, taken], [8, 0], "a window is on its way, and nothing was given");
+    assert.deepEqual([written, consumed], [8, 0], "a window is on its way, and nothing was given");
     stream.resume();
-    assert.equal(await over.promise, null);
-    assert.deepEqual([written, taken], [PIECES, PIECES]);
+    assert.equal(await done.promise, null);
+    assert.deepEqual([written, consumed], [CHUNKS, CHUNKS]);
   });
 
   test("that its service pauses gives it nothing until it goes on", async () => {
     const calls: BidiCall[] = [];
     const seen: string[] = [];
-    await using at = room(
+    await using fixture = setUp(
       bidi((call) => {
         calls.push(call);
         call.onMessage((bytes) => {
@@ -301,7 +311,7 @@ describe("a stream", () => {
         });
       }),
     );
-    const stream = at.channel.open(method("/bidi"), { reply: () => undefined, ended: () => undefined });
+    const stream = fixture.channel.open(method("/bidi"), { reply: () => undefined, ended: () => undefined });
     for (const text of ["1", "2", "3"]) stream.send(text);
     while (seen.length === 0) await delay(1);
     assert.deepEqual(seen, ["1"], "they came together");
@@ -312,67 +322,72 @@ describe("a stream", () => {
   });
 
   test("that is cancelled is over at the member, and silent here", async () => {
-    const begun = Promise.withResolvers<BidiCall>();
-    await using at = room(bidi((call) => begun.resolve(call)));
-    const stream = at.channel.open(method("/bidi"), {
+    const started = Promise.withResolvers<BidiCall>();
+    await using fixture = setUp(bidi((call) => started.resolve(call)));
+    const stream = fixture.channel.open(method("/bidi"), {
       reply: () => assert.fail("a reply after its end"),
       ended: () => assert.fail("an end after its end"),
     });
-    const call = await begun.promise;
+    const call = await started.promise;
     const cancelled = new Promise<void>((resolve) => call.onCancel(resolve));
     call.write(utf8("on its way"));
     stream.cancel();
     await cancelled;
     assert.equal(call.write(utf8("late")), false);
-    assert.equal(at.door.calls, 0);
+    assert.equal(fixture.server.calls, 0);
   });
 });
 
 test("answers that take long are made in turn, so that the member hears others in between", async () => {
   const { port1, port2 } = new MessageChannel();
-  const asked: (() => void)[] = [];
-  let made = 0;
+  const pending: (() => void)[] = [];
+  let built = 0;
   const large: Method = {
     kind: "unary",
     path: "/large",
-    handle: (_request, call, answer) => {
-      const make = (): void => {
-        made += 1;
-        answer(null, utf8("done"));
+    handle: (_request, call, respond) => {
+      const build = (): void => {
+        built += 1;
+        respond(null, utf8("done"));
       };
-      asked.push(() => call.inTurn(make));
+      pending.push(() => call.scheduleWork(build));
     },
   };
-  const clock = { ...nodeClock, now: () => 5 * made };
-  const door = new PortDoor({ port: port2, clock, methods: [large], maxReceiveBytes: MOST_BYTES });
+  const clock = { ...nodeClock, now: () => 5 * built };
+  const server = new PortServer({ port: port2, clock, methods: [large], maxReceiveBytes: MAX_RECEIVE_BYTES });
   const channel = new PortChannel("embedded", port1, nodeClock);
-  const answers = Array.from({ length: 10 }, () => channel.call(method("/large"), "", { timeoutMs: 5_000 }));
-  while (asked.length < 10) await delay(1);
-  for (const answer of asked) answer();
-  assert.equal(made, 2);
-  assert.deepEqual(await Promise.all(answers), Array(10).fill("done"));
+  const responses = Array.from({ length: 10 }, () => channel.call(method("/large"), "", { timeoutMs: 5_000 }));
+  while (pending.length < 10) await delay(1);
+  for (const respond of pending) respond();
+  assert.equal(built, 2);
+  assert.deepEqual(await Promise.all(responses), Array(10).fill("done"));
   channel.close();
-  await door.close(0);
+  await server.close(0);
   port1.close();
 });
 
 describe("a door that closes", () => {
   test("lets calls finish, takes no more, and cuts what is left", async () => {
     const { port1, port2 } = new MessageChannel();
-    const answers: (() => void)[] = [];
+    const responders: (() => void)[] = [];
     const slow: Method = {
       kind: "unary",
       path: "/slow",
-      handle: (_request, _call, answer) => answers.push(() => answer(null, utf8("done"))),
+      handle: (_request, _call, respond) => responders.push(() => respond(null, utf8("done"))),
     };
-    const door = new PortDoor({ port: port2, clock: nodeClock, methods: [slow], maxReceiveBytes: MOST_BYTES });
+    const server = new PortServer({
+      port: port2,
+      clock: nodeClock,
+      methods: [slow],
+      maxReceiveBytes: MAX_RECEIVE_BYTES,
+    });
     const channel = new PortChannel("embedded", port1, nodeClock);
     const finished = channel.call(method("/slow"), "", { timeoutMs: 5_000 });
-    while (answers.length === 0) await delay(1);
-    const closed = door.close(60_000);
+    while (responders.length === 0) await delay(1);
+    const closed = server.close(60_000);
     const refused = await failed(channel.call(method("/slow"), "", { timeoutMs: 5_000 }));
     assert.equal(refused.code, "SERVER_STOPPED");
-    for (const answer of answers) answer();
+    for (const respond of responders) respond();
     assert.equal(await finished, "done");
     await closed;
     channel.close();
@@ -380,17 +395,22 @@ describe("a door that closes", () => {
   });
 
   test("does not wait longer than it may", async () => {
-    const { method: never, begun } = silent();
+    const { method: never, started } = silent();
     const { port1, port2 } = new MessageChannel();
-    const door = new PortDoor({ port: port2, clock: nodeClock, methods: [never], maxReceiveBytes: MOST_BYTES });
+    const server = new PortServer({
+      port: port2,
+      clock: nodeClock,
+      methods: [never],
+      maxReceiveBytes: MAX_RECEIVE_BYTES,
+    });
     const channel = new PortChannel("embedded", port1, nodeClock);
-    const cut = failed(channel.call(method("/silent"), "", { timeoutMs: 5_000 }));
-    const call = await begun;
-    const gone = once(port1, "close");
-    await door.close(5);
+    const interrupted = failed(channel.call(method("/silent"), "", { timeoutMs: 5_000 }));
+    const call = await started;
+    const portClosed = once(port1, "close");
+    await server.close(5);
     assert.equal(call.cancelled, true);
-    await gone;
-    channel.lose(new Error("its thread ended"));
-    assert.equal((await cut).code, "UNAVAILABLE");
+    await portClosed;
+    channel.fail(new Error("its thread ended"));
+    assert.equal((await interrupted).code, "UNAVAILABLE");
   });
 });

@@ -13,9 +13,9 @@ import { fromQuorate } from "../../../client/connection/no-space.ts";
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
-import { type Parcel, Parcels, unpack } from "./message-batch.ts";
+import { type MessageBatch, MessageBatcher, unpack } from "./message-batch.ts";
 import { PortStream, type Receiver } from "./port-stream.ts";
-import type { FromMember, FromProgram, Metadata } from "./protocol.ts";
+import type { FromApplication, FromMember, Metadata } from "./protocol.ts";
 
 export class PortChannel implements Channel {
   readonly endpoint: string;
@@ -23,21 +23,21 @@ export class PortChannel implements Channel {
   /** Not imported, because every program that imports the library loads this file. */
   readonly #receiveMessage = process.getBuiltinModule("node:worker_threads").receiveMessageOnPort;
   readonly #clock: Clock;
-  readonly #parcels: Parcels<FromProgram>;
+  readonly #batcher: MessageBatcher<FromApplication>;
   readonly #calls = new PendingMap<Receiver>();
   #lastOpened: { readonly path: string; readonly metadata: Metadata } | null = null;
   #lastId = 0;
-  #over: Error | null = null;
-  #lost: ((reason: Error) => void) | null = null;
-  #isTaking = false;
+  #closeReason: Error | null = null;
+  #onLost: ((reason: Error) => void) | null = null;
+  #isDispatching = false;
 
   /** @param endpoint for people; the port is closed by its owner */
   constructor(endpoint: string, port: MessagePort, clock: Clock) {
     this.endpoint = endpoint;
     this.#port = port;
     this.#clock = clock;
-    this.#parcels = new Parcels(port, clock);
-    port.on("message", (parcel: Parcel) => this.#takeAll(parcel));
+    this.#batcher = new MessageBatcher(port, clock);
+    port.on("message", (batch: MessageBatch) => this.#handleBatch(batch));
   }
 
   call<Request, Response>(
@@ -47,43 +47,44 @@ export class PortChannel implements Channel {
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       const { endpoint } = this;
-      if (this.#over !== null) return reject(unavailable(endpoint, this.#over.message, false, this.#over));
+      if (this.#closeReason !== null)
+        return reject(unavailable(endpoint, this.#closeReason.message, false, this.#closeReason));
       if (signal?.aborted === true) return reject(givenUp(endpoint, false));
       let bytes: Uint8Array;
       try {
         bytes = method.encode(request);
-      } catch (problem) {
-        return reject(unsendable(problem));
+      } catch (error) {
+        return reject(unsendable(error));
       }
       let timer: Scheduled | null = null;
-      const end = (failure: CallFailure | null, answer?: Uint8Array): void => {
+      const end = (failure: CallFailure | null, response?: Uint8Array): void => {
         this.#calls.delete(id);
         timer?.cancel();
         signal?.removeEventListener("abort", abort);
-        if (answer === undefined) return reject(failure ?? unreadable(endpoint, method.path, "no message"));
+        if (response === undefined) return reject(failure ?? unreadable(endpoint, method.path, "no message"));
         try {
-          resolve(method.decode(answer));
-        } catch (problem) {
-          reject(unreadable(endpoint, method.path, problem));
+          resolve(method.decode(response));
+        } catch (error) {
+          reject(unreadable(endpoint, method.path, error));
         }
       };
-      const giveUp = (failure: CallFailure): void => {
-        this.#parcels.add({ is: "cancel", id });
+      const cancel = (failure: CallFailure): void => {
+        this.#batcher.add({ is: "cancel", id });
         end(failure);
       };
-      const abort = (): void => giveUp(givenUp(endpoint, true));
+      const abort = (): void => cancel(givenUp(endpoint, true));
       const id = this.#open(method.path, metadata, {
         reply: (reply) => end(null, reply),
-        answer: (answer) => end(null, answer),
+        finalReply: (response) => end(null, response),
         ended: end,
         lost: end,
       });
-      this.#parcels.add({ is: "request", id }, bytes);
+      this.#batcher.add({ is: "request", id }, bytes);
       // After the request has left, so that the member works meanwhile.
       this.#clock.afterEvent(() => {
         if (!this.#calls.has(id)) return;
         if (signal?.aborted === true) return abort();
-        timer = this.#clock.after(timeoutMs, () => giveUp(overdue(endpoint, true)));
+        timer = this.#clock.after(timeoutMs, () => cancel(overdue(endpoint, true)));
         signal?.addEventListener("abort", abort);
       });
     });
@@ -95,51 +96,52 @@ export class PortChannel implements Channel {
     metadata: Metadata = {},
   ): OutboundStream<Request> {
     const stream = new PortStream(method, events, {
-      tell: (message, bytes) => this.#parcels.add({ ...message, id }, bytes),
-      over: () => this.#calls.delete(id),
-      unreadable: (problem) => unreadable(this.endpoint, method.path, problem),
+      send: (message, bytes) => this.#batcher.add({ ...message, id }, bytes),
+      onClosed: () => this.#calls.delete(id),
+      decodeFailure: (error) => unreadable(this.endpoint, method.path, error),
     });
     const id = this.#open(method.path, metadata, stream);
-    const over = this.#over;
-    if (over !== null) this.#clock.afterEvent(() => stream.lost(unavailable(this.endpoint, over.message, false, over)));
+    const closeReason = this.#closeReason;
+    if (closeReason !== null)
+      this.#clock.afterEvent(() => stream.lost(unavailable(this.endpoint, closeReason.message, false, closeReason)));
     return stream;
   }
 
   onLost(handle: (reason: Error) => void): void {
-    this.#lost = handle;
+    this.#onLost = handle;
   }
 
   /** Takes what has come already, before its turn. Whether there was anything. */
-  hear(): boolean {
+  poll(): boolean {
     // Within a message, what came later has to wait for the rest of it.
-    if (this.#isTaking || this.#over !== null) return false;
-    let heard = false;
+    if (this.#isDispatching || this.#closeReason !== null) return false;
+    let received = false;
     for (;;) {
-      const next: { readonly message: Parcel } | undefined = this.#receiveMessage(this.#port);
-      if (next === undefined) return heard;
-      heard = true;
-      this.#takeAll(next.message);
+      const next: { readonly message: MessageBatch } | undefined = this.#receiveMessage(this.#port);
+      if (next === undefined) return received;
+      received = true;
+      this.#handleBatch(next.message);
     }
   }
 
   /** The member is gone. */
-  lose(reason: Error): void {
-    if (this.#over !== null) return;
+  fail(reason: Error): void {
+    if (this.#closeReason !== null) return;
     this.#end(reason);
-    this.#lost?.(reason);
+    this.#onLost?.(reason);
   }
 
   close(): void {
-    this.#lost = null;
-    if (this.#over === null) this.#end(new Error("closed"));
+    this.#onLost = null;
+    if (this.#closeReason === null) this.#end(new Error("closed"));
   }
 
   #end(reason: Error): void {
-    this.#over = reason;
+    this.#closeReason = reason;
     const calls = [...this.#calls];
     this.#calls.clear();
     for (const [id, call] of calls) {
-      this.#parcels.add({ is: "cancel", id });
+      this.#batcher.add({ is: "cancel", id });
       call.lost(unavailable(this.endpoint, reason.message, true, reason));
     }
   }
@@ -148,21 +150,21 @@ export class PortChannel implements Channel {
     const id = ++this.#lastId;
     this.#calls.set(id, receiver);
     const isSame = this.#lastOpened?.path === path && this.#lastOpened.metadata === metadata;
-    this.#parcels.add(isSame ? { is: "reopen", id } : { is: "open", id, path, metadata });
+    this.#batcher.add(isSame ? { is: "reopen", id } : { is: "open", id, path, metadata });
     this.#lastOpened = { path, metadata };
     return id;
   }
 
-  #takeAll(parcel: Parcel): void {
-    this.#isTaking = true;
+  #handleBatch(batch: MessageBatch): void {
+    this.#isDispatching = true;
     try {
-      unpack<FromMember>(parcel, (message, bytes) => this.#take(message, bytes));
+      unpack<FromMember>(batch, (message, bytes) => this.#handleMessage(message, bytes));
     } finally {
-      this.#isTaking = false;
+      this.#isDispatching = false;
     }
   }
 
-  #take(message: FromMember, bytes: Uint8Array): void {
+  #handleMessage(message: FromMember, bytes: Uint8Array): void {
     const call = this.#calls.get(message.id);
     // It was given up.
     if (call === undefined) return;
@@ -170,7 +172,7 @@ export class PortChannel implements Channel {
       case "reply":
         return call.reply(bytes);
       case "answer":
-        return call.answer(bytes);
+        return call.finalReply(bytes);
       case "end": {
         const { error } = message;
         return call.ended(error === null ? null : fromQuorate(CallFailure.answered(error.status, error.text)));

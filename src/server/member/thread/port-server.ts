@@ -11,57 +11,57 @@ import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { FairQueue, Flow } from "../../../shared/grpc/fair-queue.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { Method } from "../grpc-listener.ts";
-import type { CallTable, SideDoor } from "../server.ts";
-import { type Parcel, Parcels, unpack } from "./message-batch.ts";
-import { PortCall, type PortCallPorts } from "./port-call.ts";
-import type { FromMember, FromProgram, Metadata } from "./protocol.ts";
+import type { CallTable, ExtraListener } from "../server.ts";
+import { type MessageBatch, MessageBatcher, unpack } from "./message-batch.ts";
+import { PortCall, type PortCallContext } from "./port-call.ts";
+import type { FromApplication, FromMember, Metadata } from "./protocol.ts";
 import { Spinner } from "./spinner.ts";
 
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 
-export interface PortDoorOptions extends CallTable {
+export interface PortServerOptions extends CallTable {
   readonly port: MessagePort;
   readonly clock: Clock;
 }
 
-export class PortDoor implements SideDoor {
+export class PortServer implements ExtraListener {
   readonly #port: MessagePort;
   readonly #clock: Clock;
   readonly #maxReceiveBytes: number;
   readonly #methods: ReadonlyMap<string, Method>;
-  readonly #parcels: Parcels<FromMember>;
+  readonly #batcher: MessageBatcher<FromMember>;
   readonly #calls = new PendingMap<PortCall>();
   /** The number of open calls, apart from lease keep-alive streams. */
-  #awaited = 0;
+  #activeCalls = 0;
   #lastOpened: { readonly path: string; readonly metadata: Metadata } = { path: "", metadata: {} };
-  readonly #ports: PortCallPorts;
+  readonly #context: PortCallContext;
   #isClosed = false;
   /** Called whenever a call is over, while the door closes. */
-  #over: (() => void) | null = null;
+  #onCallClosed: (() => void) | null = null;
 
-  constructor({ port, clock, methods, maxReceiveBytes }: PortDoorOptions) {
+  constructor({ port, clock, methods, maxReceiveBytes }: PortServerOptions) {
     this.#port = port;
     this.#clock = clock;
     this.#maxReceiveBytes = maxReceiveBytes;
     this.#methods = new Map(methods.map((method) => [method.path, method]));
-    this.#parcels = new Parcels(port, clock);
+    this.#batcher = new MessageBatcher(port, clock);
     // On one core, spinning would delay the application thread.
     const spinner = availableParallelism() > 1 ? new Spinner(clock) : null;
-    this.#ports = {
+    this.#context = {
       clock,
       flow: new Flow(new FairQueue(clock), 1),
-      tell: (message, bytes) => this.#parcels.add(message, bytes),
-      over: (id) => {
+      sendEnd: (message, bytes) => this.#batcher.add(message, bytes),
+      onClosed: (id) => {
         // No other response or event could share the parcel.
-        if (this.#calls.get(id)?.path !== KEEP_ALIVE && --this.#awaited === 0) this.#parcels.flush();
+        if (this.#calls.get(id)?.path !== KEEP_ALIVE && --this.#activeCalls === 0) this.#batcher.flush();
         this.#calls.delete(id);
         spinner?.responded();
-        this.#over?.();
+        this.#onCallClosed?.();
       },
     };
-    port.on("message", (parcel: Parcel) => {
+    port.on("message", (batch: MessageBatch) => {
       spinner?.received();
-      unpack<FromProgram>(parcel, (message, bytes) => this.#take(message, bytes));
+      unpack<FromApplication>(batch, (message, bytes) => this.#handleMessage(message, bytes));
     });
   }
 
@@ -73,12 +73,12 @@ export class PortDoor implements SideDoor {
   async close(drainMs: number): Promise<void> {
     this.#isClosed = true;
     if (this.#calls.size > 0) {
-      const late = Promise.withResolvers<void>();
-      const timer = this.#clock.after(drainMs, late.resolve);
-      this.#over = () => {
-        if (this.#calls.size === 0) late.resolve();
+      const drained = Promise.withResolvers<void>();
+      const timer = this.#clock.after(drainMs, drained.resolve);
+      this.#onCallClosed = () => {
+        if (this.#calls.size === 0) drained.resolve();
       };
-      await late.promise;
+      await drained.promise;
       timer.cancel();
       for (const call of this.#calls.values()) call.cancel();
     }
@@ -87,7 +87,7 @@ export class PortDoor implements SideDoor {
     this.#port.close();
   }
 
-  #take(message: FromProgram, bytes: Uint8Array): void {
+  #handleMessage(message: FromApplication, bytes: Uint8Array): void {
     if (message.is === "open") this.#lastOpened = message;
     if (message.is === "open" || message.is === "reopen") return this.#open(message.id);
     const call = this.#calls.get(message.id);
@@ -98,7 +98,7 @@ export class PortDoor implements SideDoor {
         if (bytes.length > this.#maxReceiveBytes) return call.end(etcdErrors.requestTooLarge());
         return call.request(bytes);
       case "taken":
-        return call.taken(message.bytes);
+        return call.onConsumed(message.bytes);
       case "cancel":
         return call.cancel();
     }
@@ -106,16 +106,16 @@ export class PortDoor implements SideDoor {
 
   #open(id: number): void {
     const { path, metadata } = this.#lastOpened;
-    if (path !== KEEP_ALIVE) this.#awaited++;
+    if (path !== KEEP_ALIVE) this.#activeCalls++;
     const method = this.#methods.get(path);
-    const call = new PortCall(id, method ?? unknown(path), metadata, this.#ports);
+    const call = new PortCall(id, method ?? unknownMethod(path), metadata, this.#context);
     this.#calls.set(id, call);
     if (this.#isClosed) call.end(etcdErrors.serverStopped());
     else call.begin();
   }
 }
 
-function unknown(path: string): Method {
+function unknownMethod(path: string): Method {
   const error = new QuorateError("UNIMPLEMENTED", GrpcStatus.unimplemented, `unknown method ${path}`);
   return { kind: "bidi", path, handle: (call) => call.end(error) };
 }

@@ -4,47 +4,47 @@
  */
 import type { CallFailure, OutboundStream, StreamEvents } from "../../../client/connection/channel.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
-import { type FromProgram, REPLY_COST, WINDOW_BYTES } from "./protocol.ts";
+import { type FromApplication, REPLY_COST, WINDOW_BYTES } from "./protocol.ts";
 
 /** A call under way, to those who bring its answers. */
 export interface Receiver {
   reply(bytes: Uint8Array): void;
   /** The only reply, and the end. */
-  answer(bytes: Uint8Array): void;
+  finalReply(bytes: Uint8Array): void;
   ended(failure: CallFailure | null): void;
   /** Nothing more can come. */
   lost(failure: CallFailure): void;
 }
 
-type Told<Message> = Message extends { readonly id: number } ? Omit<Message, "id"> : never;
+type WithoutId<Message> = Message extends { readonly id: number } ? Omit<Message, "id"> : never;
 
-export interface PortStreamPorts {
-  tell(message: Exclude<Told<FromProgram>, { is: "open" }>, bytes?: Uint8Array): void;
-  over(): void;
-  unreadable(problem: unknown): CallFailure;
+export interface PortStreamContext {
+  send(message: Exclude<WithoutId<FromApplication>, { is: "open" }>, bytes?: Uint8Array): void;
+  onClosed(): void;
+  decodeFailure(error: unknown): CallFailure;
 }
 
 export class PortStream<Request, Response> implements OutboundStream<Request>, Receiver {
   readonly #method: Method<Request, Response>;
   readonly #events: StreamEvents<Response>;
-  readonly #ports: PortStreamPorts;
-  #isOver = false;
+  readonly #context: PortStreamContext;
+  #isClosed = false;
   #isPaused = false;
   /** Came while it was paused. */
   #waiting: Uint8Array[] = [];
   /** Came while it was paused, behind the last reply. */
-  #ending: { readonly failure: CallFailure | null } | null = null;
+  #pendingEnd: { readonly failure: CallFailure | null } | null = null;
   /** What was taken and the member has not been told of. */
-  #taken = 0;
+  #consumedBytes = 0;
 
-  constructor(method: Method<Request, Response>, events: StreamEvents<Response>, ports: PortStreamPorts) {
+  constructor(method: Method<Request, Response>, events: StreamEvents<Response>, context: PortStreamContext) {
     this.#method = method;
     this.#events = events;
-    this.#ports = ports;
+    this.#context = context;
   }
 
   send(request: Request): void {
-    if (!this.#isOver) this.#ports.tell({ is: "request" }, this.#method.encode(request));
+    if (!this.#isClosed) this.#context.send({ is: "request" }, this.#method.encode(request));
   }
 
   pause(): void {
@@ -53,32 +53,32 @@ export class PortStream<Request, Response> implements OutboundStream<Request>, R
 
   resume(): void {
     this.#isPaused = false;
-    while (!this.#isPaused && !this.#isOver) {
+    while (!this.#isPaused && !this.#isClosed) {
       const bytes = this.#waiting.shift();
       if (bytes === undefined) break;
-      this.#give(bytes);
+      this.#deliver(bytes);
     }
-    if (!this.#isPaused && this.#ending !== null) this.#end(this.#ending.failure);
+    if (!this.#isPaused && this.#pendingEnd !== null) this.#end(this.#pendingEnd.failure);
   }
 
   cancel(): void {
-    if (this.#isOver) return;
-    this.#ports.tell({ is: "cancel" });
+    if (this.#isClosed) return;
+    this.#context.send({ is: "cancel" });
     this.#close();
   }
 
   reply(bytes: Uint8Array): void {
     if (this.#isPaused) this.#waiting.push(bytes);
-    else this.#give(bytes);
+    else this.#deliver(bytes);
   }
 
-  answer(bytes: Uint8Array): void {
+  finalReply(bytes: Uint8Array): void {
     this.reply(bytes);
     this.ended(null);
   }
 
   ended(failure: CallFailure | null): void {
-    if (this.#isPaused) this.#ending = { failure };
+    if (this.#isPaused) this.#pendingEnd = { failure };
     else this.#end(failure);
   }
 
@@ -86,31 +86,31 @@ export class PortStream<Request, Response> implements OutboundStream<Request>, R
     this.#end(failure);
   }
 
-  #give(bytes: Uint8Array): void {
+  #deliver(bytes: Uint8Array): void {
     let response: Response;
     try {
       response = this.#method.decode(bytes);
-    } catch (problem) {
-      this.#ports.tell({ is: "cancel" });
-      return this.#end(this.#ports.unreadable(problem));
+    } catch (error) {
+      this.#context.send({ is: "cancel" });
+      return this.#end(this.#context.decodeFailure(error));
     }
-    this.#taken += bytes.length + REPLY_COST;
-    if (this.#taken >= WINDOW_BYTES / 2) {
-      this.#ports.tell({ is: "taken", bytes: this.#taken });
-      this.#taken = 0;
+    this.#consumedBytes += bytes.length + REPLY_COST;
+    if (this.#consumedBytes >= WINDOW_BYTES / 2) {
+      this.#context.send({ is: "taken", bytes: this.#consumedBytes });
+      this.#consumedBytes = 0;
     }
     this.#events.reply(response);
   }
 
   #end(failure: CallFailure | null): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#close();
     this.#events.ended(failure);
   }
 
   #close(): void {
-    this.#isOver = true;
+    this.#isClosed = true;
     this.#waiting = [];
-    this.#ports.over();
+    this.#context.onClosed();
   }
 }

@@ -9,11 +9,11 @@
 import type { MessagePort } from "node:worker_threads";
 import type { GrpcStatus } from "../../../errors.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { ErrorNote } from "./serialized-error.ts";
+import type { SerializedError } from "./serialized-error.ts";
 
 export type Metadata = Readonly<Record<string, string>>;
 
-export type FromProgram =
+export type FromApplication =
   /** Begins a call; the bytes of its requests follow. */
   | { readonly is: "open"; readonly id: number; readonly path: string; readonly metadata: Metadata }
   /** Begins a call with the path and metadata of the previous one. */
@@ -29,10 +29,10 @@ export type FromMember =
   | { readonly is: "reply"; readonly id: number }
   /** With bytes: the only reply, and the end. */
   | { readonly is: "answer"; readonly id: number }
-  | { readonly is: "end"; readonly id: number; readonly error: Refusal | null };
+  | { readonly is: "end"; readonly id: number; readonly error: CallError | null };
 
 /** What a member answers in place of a reply: the status and words that it has for remote clients, too. */
-export interface Refusal {
+export interface CallError {
   readonly status: GrpcStatus;
   readonly text: string;
 }
@@ -43,7 +43,7 @@ export const WINDOW_BYTES: number = 1 << 20;
 export const REPLY_COST = 64;
 
 /** What a thread is started with. */
-export interface ThreadPlan {
+export interface ThreadConfig {
   readonly options: MemberOptions;
   /** Whether the program has a logger. Otherwise only errors are sent to it. */
   readonly logs: boolean;
@@ -58,8 +58,8 @@ export type LogLevel = "debug" | "info" | "warn" | "error";
 
 export type FromThread =
   | { readonly is: "started" }
-  | { readonly is: "refused"; readonly error: ErrorNote }
-  | { readonly is: "failed"; readonly error: ErrorNote }
+  | { readonly is: "refused"; readonly error: SerializedError }
+  | { readonly is: "failed"; readonly error: SerializedError }
   | {
       readonly is: "log";
       readonly level: LogLevel;

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus, InvariantViolation, QuorateError } from "../../../errors.ts";
-import { errorOf, noteOf } from "./serialized-error.ts";
+import { deserializeError, serializeError } from "./serialized-error.ts";
 
 function across(error: unknown): Error {
-  return errorOf(structuredClone(noteOf(error)));
+  return deserializeError(structuredClone(serializeError(error)));
 }
 
 test("an error of ours comes with its code, its advice and its cause", () => {

@@ -1,7 +1,7 @@
 /** Errors on their way between threads, where classes and codes do not survive by themselves. */
 import { type GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 
-export interface ErrorNote {
+export interface SerializedError {
   readonly name: string;
   readonly message: string;
   readonly stack: string | null;
@@ -10,33 +10,33 @@ export interface ErrorNote {
   /** Of a QuorateError; null: it is none. */
   readonly status: GrpcStatus | null;
   readonly retryable: boolean;
-  readonly cause: ErrorNote | null;
+  readonly cause: SerializedError | null;
 }
 
 /** Causes of causes beyond this say nothing new. */
-const DEEPEST = 4;
+const MAX_CAUSE_DEPTH = 4;
 
-export function noteOf(error: unknown, depth = 0): ErrorNote {
+export function serializeError(error: unknown, depth = 0): SerializedError {
   if (!isError(error)) {
     const message = String(error);
     return { name: "Error", message, stack: null, code: null, status: null, retryable: false, cause: null };
   }
   const { name, message, stack = null, cause } = error;
-  const own = error instanceof QuorateError ? error : null;
+  const quorateError = error instanceof QuorateError ? error : null;
   return {
     name,
     message,
     stack,
     code: "code" in error && typeof error.code === "string" ? error.code : null,
-    status: own?.status ?? null,
-    retryable: own?.retryable ?? false,
-    cause: cause === undefined || depth === DEEPEST ? null : noteOf(cause, depth + 1),
+    status: quorateError?.status ?? null,
+    retryable: quorateError?.retryable ?? false,
+    cause: cause === undefined || depth === MAX_CAUSE_DEPTH ? null : serializeError(cause, depth + 1),
   };
 }
 
 /** The error that a note is of: a QuorateError if it was one. */
-export function errorOf({ name, message, stack, code, status, retryable, cause }: ErrorNote): Error {
-  const options = cause === null ? {} : { cause: errorOf(cause) };
+export function deserializeError({ name, message, stack, code, status, retryable, cause }: SerializedError): Error {
+  const options = cause === null ? {} : { cause: deserializeError(cause) };
   const error =
     status === null
       ? Object.assign(new Error(message, options), { name }, code === null ? {} : { code })

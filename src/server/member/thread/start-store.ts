@@ -35,12 +35,12 @@ export const START_STORE: Spec<StartStoreOptions> = {
  * ```
  */
 export async function startStore(options: StartStoreOptions = {}): Promise<Store> {
-  const { timeoutMs, watchBufferBytes, signal, ...told } = checkOptions("start", options, START_STORE);
+  const { timeoutMs, watchBufferBytes, signal, ...embeddedOptions } = checkOptions("start", options, START_STORE);
   const limits = {
     ...(timeoutMs === undefined ? {} : { timeoutMs }),
     ...(watchBufferBytes === undefined ? {} : { watchBufferBytes }),
   };
-  const thread = await MemberThread.start(memberOptions(told), signal);
+  const thread = await MemberThread.start(memberOptions(embeddedOptions), signal);
   const store = new EmbeddedStore(thread, limits);
   try {
     await store.connected(signal === undefined ? {} : { signal });

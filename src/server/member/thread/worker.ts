@@ -8,44 +8,44 @@ import { nullLogger } from "../../../shared/node/logger.ts";
 import type { Replica } from "../../replica/interface.ts";
 import type { RunningMember } from "../assemble.ts";
 import { unlessDiskStaysFull } from "../disk-full-deadline.ts";
-import { startMemberBehind } from "../member.ts";
+import { startMemberWithServer } from "../member.ts";
 import { capacityOf, fitDataLimits, keyReserveBytes } from "../memory-budget.ts";
 import { memoryLimits } from "../memory-limit.ts";
 import { type CallTable, startServer } from "../server.ts";
 import { serveSocket } from "../sharing/listener.ts";
-import { PortDoor } from "./port-server.ts";
-import { type FromThread, type LogLevel, STOP, type ThreadPlan, type ToThread } from "./protocol.ts";
-import { noteOf } from "./serialized-error.ts";
+import { PortServer } from "./port-server.ts";
+import { type FromThread, type LogLevel, STOP, type ThreadConfig, type ToThread } from "./protocol.ts";
+import { serializeError } from "./serialized-error.ts";
 
-const { options, logs, nodeFlags, calls, socketPath } = workerData as ThreadPlan;
+const { options, logs, nodeFlags, calls, socketPath } = workerData as ThreadConfig;
 const callTable = Promise.withResolvers<CallTable>();
 
-function tell(message: FromThread): void {
+function postToParent(message: FromThread): void {
   parentPort?.postMessage(message);
 }
 
 /** Ends the thread, and nothing else. */
 function fail(error: unknown): void {
-  tell({ is: "failed", error: noteOf(error) });
+  postToParent({ is: "failed", error: serializeError(error) });
   process.exit(1);
 }
 
 process.on("uncaughtException", fail);
 
 function logger(): Logger {
-  const line =
+  const logAt =
     (level: LogLevel) =>
     (fields: Readonly<Record<string, unknown>>, message: string): void => {
       try {
-        tell({ is: "log", level, fields, message });
+        postToParent({ is: "log", level, fields, message });
       } catch {
         // Something in it does not go through a port.
         const texts = Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]));
-        tell({ is: "log", level, fields: texts, message });
+        postToParent({ is: "log", level, fields: texts, message });
       }
     };
-  if (!logs) return { ...nullLogger, error: line("error") };
-  return { debug: line("debug"), info: line("info"), warn: line("warn"), error: line("error") };
+  if (!logs) return { ...nullLogger, error: logAt("error") };
+  return { debug: logAt("debug"), info: logAt("info"), warn: logAt("warn"), error: logAt("error") };
 }
 
 async function start(): Promise<RunningMember> {
@@ -60,14 +60,14 @@ async function start(): Promise<RunningMember> {
       `quotaBackendBytes and historyBudgetBytes allow more than the ${capacityBytes} bytes that fit into memory: ${advice}`,
     );
   }
-  const member = await startMemberBehind(
+  const member = await startMemberWithServer(
     { ...options, ...limits, logger: log },
-    (doors) =>
+    (serverOptions) =>
       startServer({
-        ...doors,
-        beside: (table) => {
+        ...serverOptions,
+        extraListener: (table) => {
           callTable.resolve(table);
-          return new PortDoor({ ...table, port: calls, clock: doors.environment.clock });
+          return new PortServer({ ...table, port: calls, clock: serverOptions.environment.clock });
         },
       }),
     true,
@@ -91,22 +91,22 @@ async function start(): Promise<RunningMember> {
 async function awaitLeadership(member: RunningMember): Promise<void> {
   const { replica } = member;
   const disk = { clock: nodeClock, dataDir: options.dataDir, isFull: (): boolean => replica.status().diskFull };
-  const led = unlessDiskStaysFull(ledBySomebody(replica), disk).catch(async (error: unknown) => {
+  const elected = unlessDiskStaysFull(waitForLeader(replica), disk).catch(async (error: unknown) => {
     await member.stop({ handOver: false });
     throw error;
   });
-  await Promise.race([led, member.failed.then(raise)]);
+  await Promise.race([elected, member.failed.then(raise)]);
 }
 
-function ledBySomebody(replica: Replica): Promise<void> {
+function waitForLeader(replica: Replica): Promise<void> {
   return new Promise((resolve) => {
-    const look = (): void => {
+    const check = (): void => {
       if (replica.status().engine.leader === 0n) return;
       stop();
       resolve();
     };
-    const stop = replica.onStatusChange(look);
-    look();
+    const stop = replica.onStatusChange(check);
+    check();
   });
 }
 
@@ -115,7 +115,7 @@ function raise(error: Error): never {
 }
 
 /** What the system itself refuses at the start is the disk's: who cannot listen says so in words of our own. */
-function refusal(error: unknown): unknown {
+function toStartupError(error: unknown): unknown {
   if (!isError(error) || !("syscall" in error)) return error;
   const message = `cannot use ${options.dataDir} as data directory: ${error.message}; choose a writable directory`;
   return new QuorateError("DATA_DIR", GrpcStatus.failedPrecondition, message, { cause: error });
@@ -137,11 +137,11 @@ async function run(): Promise<void> {
     Atomics.notify(message.drained, 0);
   };
   parentPort?.on("message", (message: ToThread) => void handle(message).catch(fail));
-  tell({ is: "started" });
+  postToParent({ is: "started" });
 }
 
 // No top-level await: the package runs this file as a script (see worker-script.ts).
 run().catch((error: unknown) => {
-  tell({ is: "refused", error: noteOf(refusal(error)) });
+  postToParent({ is: "refused", error: serializeError(toStartupError(error)) });
   process.exit(1);
 });

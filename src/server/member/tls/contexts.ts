@@ -20,7 +20,7 @@ import {
 } from "./settings.ts";
 
 /** Disposing stops reloading and renewing certificates. */
-export interface Encryptions extends Disposable {
+export interface TlsContexts extends Disposable {
   /** Null if no client or metrics URL uses TLS. */
   readonly clients: Encryption | null;
   readonly peerNetwork: Network;
@@ -50,7 +50,7 @@ export function tlsProblems(options: Partial<MemberOptions>): string[] {
 }
 
 /** @throws QuorateError `CONFIG` naming the flags, or the file, that cannot be used */
-export async function openEncryptions(options: MemberOptions, logger: Logger): Promise<Encryptions> {
+export async function openTlsContexts(options: MemberOptions, logger: Logger): Promise<TlsContexts> {
   const problems = tlsProblems(options);
   if (problems.length > 0) throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, problems.join("\n"));
   const [client, peer] = [clientSettings(options), peerSettings(options)];
@@ -134,8 +134,8 @@ function policyOf(
 ): CertificatePolicy | undefined {
   if ((crlFile ?? commonNames[0] ?? hostnames[0] ?? checksSource) === undefined) return undefined;
   const revoked = crlFile === undefined ? null : new RevocationList(resolve(crlFile));
-  const problem = revoked?.problem([]);
-  if (problem) logger.warn({}, problem);
+  const error = revoked?.problem([]);
+  if (error) logger.warn({}, error);
   return { revoked, commonNames, hostnames, ...(checksSource === undefined ? {} : { checksSource }) };
 }
 

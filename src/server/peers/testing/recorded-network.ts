@@ -24,7 +24,7 @@ export class RecordedNetwork {
   }
 
   /** A process's network, recorded. */
-  over(network: Network): Network {
+  wrap(network: Network): Network {
     return {
       listen: async (address, accept) => {
         const listener = await network.listen(address, (connection) => {

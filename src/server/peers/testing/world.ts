@@ -43,7 +43,7 @@ export class World {
   /** A process on the host that a port belongs to. */
   environmentAt(port: number): TestEnvironment {
     const process = new VirtualProcess(this.timeline);
-    const network = this.network.over(this.faults.attach(hostOf(port), process));
+    const network = this.network.wrap(this.faults.attach(hostOf(port), process));
     const clock = new VirtualClock(this.timeline, new ClockRate(this.timeline), process);
     return {
       network,
@@ -52,7 +52,7 @@ export class World {
         wallClock: () => clock.wallClock(),
         soon: (run) => clock.soon(run),
         afterEvent: (run) => clock.afterEvent(run),
-        after: (delayMs, run) => this.#counted(clock, delayMs, run),
+        after: (delayMs, run) => this.#scheduleCounted(clock, delayMs, run),
       },
     };
   }
@@ -64,12 +64,12 @@ export class World {
   }
 
   /** Lets time pass. */
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     await this.timeline.run(ms);
   }
 
   /** Whether nothing gets through between two members. */
-  silence(one: bigint, other: bigint): void {
+  partition(one: bigint, other: bigint): void {
     this.faults.block(`m${one}`, `m${other}`);
     this.faults.block(`m${other}`, `m${one}`);
   }
@@ -77,45 +77,45 @@ export class World {
   async close(): Promise<void> {
     for (const member of this.members) await member.transport.close();
     // What is still on its way arrives; then there must be nothing left to wait for.
-    await this.pass(60_000);
+    await this.advance(60_000);
     assert.equal(this.pendingTimers, 0, "a closed transport leaves no timer");
   }
 
-  #counted(clock: VirtualClock, delayMs: number, run: () => void): Scheduled {
+  #scheduleCounted(clock: VirtualClock, delayMs: number, run: () => void): Scheduled {
     this.pendingTimers++;
     let isPending = true;
-    const over = (): void => {
+    const markDone = (): void => {
       if (isPending) this.pendingTimers--;
       isPending = false;
     };
     const timer = clock.after(delayMs, () => {
-      over();
+      markDone();
       run();
     });
     return {
       cancel: () => {
-        over();
+        markDone();
         timer.cancel();
       },
     };
   }
 }
 
-export function world(seed = 1): World {
+export function createWorld(seed = 1): World {
   return new World(seed);
 }
 
 /** Two members that know each other, with their links up. */
-export async function pair(
+export async function startPair(
   limits: TestMemberOptions["limits"] = {},
   seed = 1,
 ): Promise<World & { a: TestMember; b: TestMember }> {
-  const w = world(seed);
+  const w = createWorld(seed);
   const a = await w.start({ id: 1n, limits });
   const b = await w.start({ id: 2n, limits });
   a.transport.setPeers([peer(1n), peer(2n)]);
   b.transport.setPeers([peer(1n), peer(2n)]);
-  await w.pass(50);
+  await w.advance(50);
   assert.deepEqual(a.events, ["up 2"]);
   assert.deepEqual(b.events, ["up 1"]);
   return Object.assign(w, { a, b });

@@ -11,7 +11,7 @@ export function recoverSegmentSeed(bytes: Buffer): number | null {
     const recordSeed = seedOfChecksum(bytes.subarray(at + 4, at + recordHeaderBytes), bytes.readUInt32LE(at));
     // Any header has some seed. The data checksum shows whether it is the real one.
     const seed = unmix(recordSeed, at / 8);
-    if (decodeRecord(bytes, at, bytes.length, seed).is === "record") return seed;
+    if (decodeRecord(bytes, at, bytes.length, seed).type === "record") return seed;
   }
   return null;
 }

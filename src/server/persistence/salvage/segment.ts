@@ -37,15 +37,15 @@ export function salvageSegment(bytes: Buffer, header: SegmentHeader | null, dura
   let end = segmentHeaderBytes;
   for (let at = end; at + recordHeaderBytes <= bytes.length; ) {
     const found = decodeRecord(bytes, at, bytes.length, seed);
-    const ahead = found.is === "nothing" ? 0 : (found.record.batch - (batch % 0x10000) + 0x10000) % 0x10000;
-    if (found.is === "nothing" || (found.is === "data damaged" && ahead >= NEAR_BATCHES)) {
+    const ahead = found.type === "nothing" ? 0 : (found.record.batch - (batch % 0x10000) + 0x10000) % 0x10000;
+    if (found.type === "nothing" || (found.type === "data damaged" && ahead >= NEAR_BATCHES)) {
       at += 8;
       continue;
     }
     if (at > end) parts.push({ is: "lost", offset: end, bytes: at - end });
     const { record } = found;
     const data = bytes.subarray(at + recordHeaderBytes, at + recordHeaderBytes + bytes.readUInt32LE(at + 8));
-    parts.push({ ...record, is: "record", offset: at, data, isIntact: found.is === "record" });
+    parts.push({ ...record, is: "record", offset: at, data, isIntact: found.type === "record" });
     batch = record.type === RecordType.commit ? record.index : batch + ahead;
     if (record.type === RecordType.commit) committedBatch = batch;
     end = record.end;

@@ -1,21 +1,21 @@
 import type { Entry, SnapshotMeta, Write } from "../../consensus/engine.ts";
 
 /** What a group's log is after some write, by the words of the contract. */
-export interface Image {
+export interface LogImage {
   readonly base: { readonly index: number; readonly epoch: number };
   /** Behind `base`, contiguous. */
   readonly entries: readonly Entry[];
   readonly state: string | null;
 }
 
-export const emptyImage: Image = { base: { index: 0, epoch: 0 }, entries: [], state: null };
+export const emptyImage: LogImage = { base: { index: 0, epoch: 0 }, entries: [], state: null };
 
-export function lastOf(image: Image): { index: number; epoch: number } {
+export function lastOf(image: LogImage): { index: number; epoch: number } {
   return image.entries.at(-1) ?? image.base;
 }
 
 /** The rule of `Write.snapshot`. */
-function startBehind(image: Image, meta: { index: number; epoch: number }): Image {
+function applySnapshot(image: LogImage, meta: { index: number; epoch: number }): LogImage {
   const base = { index: meta.index, epoch: meta.epoch };
   if (meta.index <= image.base.index) return image;
   const held = image.entries.find(({ index }) => index === meta.index);
@@ -23,8 +23,8 @@ function startBehind(image: Image, meta: { index: number; epoch: number }): Imag
   return { ...image, base, entries };
 }
 
-export function after(image: Image, write: Write): Image {
-  let next = write.snapshot === null ? image : startBehind(image, write.snapshot);
+export function applyWrite(image: LogImage, write: Write): LogImage {
+  let next = write.snapshot === null ? image : applySnapshot(image, write.snapshot);
   const { truncateFrom } = write;
   if (truncateFrom !== null) next = { ...next, entries: next.entries.filter(({ index }) => index < truncateFrom) };
   const state = write.state === null ? next.state : Buffer.from(write.state).toString();
@@ -32,8 +32,8 @@ export function after(image: Image, write: Write): Image {
 }
 
 /** The entries an image gives to a start with this snapshot. */
-export function entriesBehind(image: Image, snapshot: SnapshotMeta | null): readonly Entry[] {
-  const expected = snapshot === null ? image : startBehind(image, snapshot);
+export function entriesAfter(image: LogImage, snapshot: SnapshotMeta | null): readonly Entry[] {
+  const expected = snapshot === null ? image : applySnapshot(image, snapshot);
   return expected.entries.filter(({ index }) => index > (snapshot?.index ?? 0));
 }
 

@@ -11,7 +11,7 @@ import { openStorage } from "../open-storage.ts";
 import { defaultReusePolicy } from "../recycled-segments.ts";
 import type { GroupStorage, Storage, StorageIdentity } from "../storage.ts";
 
-const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
+const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 export const testIdentity: StorageIdentity = { clusterId: 0xc1n, memberId: 0xa1n, engine: "raft" };
 
@@ -23,7 +23,7 @@ export const membership: SnapshotMeta["membership"] = {
 };
 
 /** A storage in use, and what it told so far. */
-export interface Running {
+export interface OpenedStorage {
   readonly storage: Storage;
   /** Highest write of each group that was told to be durable. */
   readonly durable: Map<GroupId, number>;
@@ -64,7 +64,7 @@ export class Machine {
     this.disk.latency = { readMs: range, writeMs: range, syncMs: range };
     this.disk.onOperation = (number) => {
       if (number === this.crashAt) this.crash();
-      this.#work();
+      this.#scheduleRun();
     };
   }
 
@@ -76,11 +76,11 @@ export class Machine {
       clock: new VirtualClock(this.#timeline, this.#rate, process),
       disk: this.disk.attach(process),
       random: new VirtualRandom(streamFrom(this.#random)),
-      logger: quiet,
+      logger: silentLogger,
     };
   }
 
-  async open(options: OpenOptions = {}): Promise<Running> {
+  async open(options: OpenOptions = {}): Promise<OpenedStorage> {
     const durable = new Map<GroupId, number>();
     const full: boolean[] = [];
     const failures: Error[] = [];
@@ -100,8 +100,8 @@ export class Machine {
   }
 
   /** `open`, or null if the machine crashed on the way. */
-  openOrCrash(options: OpenOptions = {}): Promise<Running | null> {
-    return this.orNever(this.open(options));
+  openOrCrash(options: OpenOptions = {}): Promise<OpenedStorage | null> {
+    return this.resultOrNull(this.open(options));
   }
 
   /** kill -9: what was written is in the page cache, synced or not. */
@@ -118,15 +118,15 @@ export class Machine {
 
   /** Lets everything that does not wait for a timer come to its end. */
   async settle(): Promise<void> {
-    await turn();
+    await nextIteration();
     while (this.#running !== null) {
       await this.#running;
-      await turn();
+      await nextIteration();
     }
   }
 
   /** Lets time pass, with all that is due in it. */
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     await this.settle();
     this.#run(ms);
     await this.settle();
@@ -135,11 +135,11 @@ export class Machine {
   /** Its clocks leap forward, in the middle of whatever the disk does. */
   jump(ms: number): void {
     this.#rate.jump(ms);
-    this.#work();
+    this.#scheduleRun();
   }
 
   /** What a promise comes to, or null if it never does unless time passes. */
-  orNever<T>(promise: Promise<T>): Promise<T | null> {
+  resultOrNull<T>(promise: Promise<T>): Promise<T | null> {
     return Promise.race([promise, this.settle().then(() => null)]);
   }
 
@@ -152,7 +152,7 @@ export class Machine {
     this.disk.alter(path, (content) => change(bufferOver(content)));
   }
 
-  #work(): void {
+  #scheduleRun(): void {
     if (this.#running === null) this.#run(LATENCY_MS);
     else this.#runAgain = true;
   }
@@ -167,7 +167,7 @@ export class Machine {
 }
 
 /** Lets every promise that can go on do so. */
-function turn(): Promise<void> {
+function nextIteration(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 

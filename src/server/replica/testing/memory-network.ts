@@ -22,11 +22,11 @@ export class MemoryNetwork {
 
   attach(id: MemberId, receiver: Receiver): void {
     this.#receivers.set(id, receiver);
-    for (const [other, it] of this.#receivers) {
+    for (const [other, peer] of this.#receivers) {
       if (other === id) continue;
       this.#clock.soon(() => {
         if (this.connected(id, other)) receiver.linkUp(other);
-        if (this.connected(other, id)) it.linkUp(id);
+        if (this.connected(other, id)) peer.linkUp(id);
       });
     }
   }
@@ -34,7 +34,7 @@ export class MemoryNetwork {
   /** The process died: its links break. */
   detach(id: MemberId): void {
     this.#receivers.delete(id);
-    for (const [, it] of this.#receivers) this.#clock.soon(() => it.linkLost(id));
+    for (const [, peer] of this.#receivers) this.#clock.soon(() => peer.linkLost(id));
   }
 
   /** Silence one way: nothing tells the ends. */

@@ -5,7 +5,7 @@ import { assert } from "../../../errors.ts";
 import type { Entry, SnapshotMeta, Write } from "../../consensus/engine.ts";
 import type { GroupStorage, Recovered, SnapshotReader, SnapshotWriter } from "../../persistence/storage.ts";
 
-interface Stored {
+interface StoredSnapshot {
   readonly meta: SnapshotMeta;
   readonly content: Uint8Array;
 }
@@ -14,13 +14,13 @@ interface Stored {
 export class MemoryDisk {
   entries: Entry[] = [];
   state: Uint8Array | null = null;
-  snapshot: Stored | null = null;
+  snapshot: StoredSnapshot | null = null;
 
   apply(write: Write): void {
     const { snapshot, truncateFrom } = write;
     if (snapshot !== null) {
-      const joins = this.entries.some(({ index, epoch }) => index === snapshot.index && epoch === snapshot.epoch);
-      this.entries = joins ? this.entries.filter(({ index }) => index > snapshot.index) : [];
+      const matchesLog = this.entries.some(({ index, epoch }) => index === snapshot.index && epoch === snapshot.epoch);
+      this.entries = matchesLog ? this.entries.filter(({ index }) => index > snapshot.index) : [];
     }
     if (truncateFrom !== null) this.entries = this.entries.filter(({ index }) => index < truncateFrom);
     this.entries.push(...write.entries);
@@ -28,11 +28,11 @@ export class MemoryDisk {
   }
 
   recover(): Recovered {
-    const behind = this.snapshot?.meta.index ?? 0;
+    const snapshotIndex = this.snapshot?.meta.index ?? 0;
     return {
       state: this.state,
       snapshot: this.snapshot?.meta ?? null,
-      entries: this.entries.filter(({ index }) => index > behind),
+      entries: this.entries.filter(({ index }) => index > snapshotIndex),
       untrusted: false,
       findings: [],
     };

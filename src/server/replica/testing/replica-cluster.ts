@@ -2,7 +2,7 @@
 
 import type { Clock, Disk, Environment, Logger, MemberId, Network } from "../../../environment.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
-import { benchClock } from "../../../simulator/virtual/testing/test-clock.ts";
+import { createTestClock } from "../../../simulator/virtual/testing/test-clock.ts";
 import type { Timeline } from "../../../simulator/virtual/timeline.ts";
 import type { EngineOptions } from "../../consensus/engine.ts";
 import { type EngineKind, engines } from "../../consensus/engines.ts";
@@ -46,35 +46,35 @@ export class TestCluster {
   readonly members: Map<MemberId, TestMember> = new Map();
   readonly #options: TestClusterOptions;
   readonly #kind: EngineKind;
-  #draws = 1;
+  #randomCounter = 1;
 
   constructor(options: TestClusterOptions = {}) {
     this.#options = options;
     this.#kind = options.engine ?? (engines.get("raft") as EngineKind);
-    const { timeline, clock } = benchClock();
+    const { timeline, clock } = createTestClock();
     this.timeline = timeline;
     this.clock = clock;
     this.network = new MemoryNetwork(clock);
   }
 
   /** Founds a cluster of these members and starts them. */
-  static async found(ids: readonly MemberId[], options: TestClusterOptions = {}): Promise<TestCluster> {
+  static async bootstrap(ids: readonly MemberId[], options: TestClusterOptions = {}): Promise<TestCluster> {
     const cluster = new TestCluster(options);
-    const members = ids.map((id): Member => cluster.#describe(id));
-    const founding = cluster.#kind.genesis(
+    const members = ids.map((id): Member => cluster.#memberInfo(id));
+    const genesis = cluster.#kind.genesis(
       { voters: [...ids], outgoing: [], learners: [], learnersNext: [] },
       encodeMemberContext({ op: "genesis", members }),
     );
     for (const id of ids) {
       const member = cluster.#add(id);
-      member.disk.entries = [...founding.entries];
-      member.disk.state = founding.state;
+      member.disk.entries = [...genesis.entries];
+      member.disk.state = genesis.state;
       await cluster.start(id);
     }
     return cluster;
   }
 
-  #describe(id: MemberId): Member {
+  #memberInfo(id: MemberId): Member {
     return {
       id,
       name: `m${id}`,
@@ -106,7 +106,7 @@ export class TestCluster {
     const keyspace = recovered.snapshot === null ? new Keyspace() : await loadKeyspace(storage, recovered.snapshot);
     const engine: EngineOptions = {
       id,
-      seed: this.#draws++,
+      seed: this.#randomCounter++,
       electionTimeoutMs: 1000,
       heartbeatIntervalMs: 100,
       leaseReads: false,
@@ -121,7 +121,7 @@ export class TestCluster {
     const transport = new MemoryTransport(this.network, id);
     const environment: Environment = {
       clock: this.clock,
-      random: { uint32: () => this.#draws++, uint64: () => BigInt(this.#draws++) + 1_000_000n },
+      random: { uint32: () => this.#randomCounter++, uint64: () => BigInt(this.#randomCounter++) + 1_000_000n },
       disk: unused as Disk,
       network: unused as Network,
       logger: silent,
@@ -142,7 +142,7 @@ export class TestCluster {
       snapshotChunkBytes: 256 << 10,
       snapshotResendMs: 2_000,
       maxStateBytes: this.#options.maxStateBytes ?? Number.POSITIVE_INFINITY,
-      housekeeping: {
+      compactor: {
         historyBudgetBytes: this.#options.historyBudgetBytes ?? 0,
         autoCompaction: { mode: "off" },
         quotaBytes: 1 << 30,
@@ -153,7 +153,7 @@ export class TestCluster {
       maxPendingCommands: 10_000,
       maxPendingBytes: this.#options.maxPendingBytes ?? 64 << 20,
       maxBacklogBytes: this.#options.maxBacklogBytes ?? 16 << 20,
-      knownPeers: [...this.members.keys()].map((peer) => this.#describe(peer)),
+      knownPeers: [...this.members.keys()].map((peer) => this.#memberInfo(peer)),
       diskBytes: () => 0,
       events: {
         failed: (error) => {
@@ -197,40 +197,40 @@ export class TestCluster {
 
   /** The leader that a majority follows, once there is one. */
   async leader(): Promise<MemberId> {
-    const settled = (): MemberId | null => {
+    const currentLeader = (): MemberId | null => {
       for (const { id, replica } of this.up) {
         const status = replica?.status().engine;
         if (status?.role !== "leader" || !status.settled) continue;
-        const following = this.up.filter((one) => one.replica?.status().engine.leader === id).length;
+        const following = this.up.filter((member) => member.replica?.status().engine.leader === id).length;
         if (following > this.members.size / 2) return id;
       }
       return null;
     };
-    if (!(await this.timeline.run(20_000, () => settled() !== null))) throw new Error("no leader within 20 s");
-    return settled() ?? 0n;
+    if (!(await this.timeline.run(20_000, () => currentLeader() !== null))) throw new Error("no leader within 20 s");
+    return currentLeader() ?? 0n;
   }
 
   /** Proposes and lets time pass until the answer is there. */
   async run(id: MemberId, command: Command): Promise<CommandResult> {
-    const answers = this.propose(id, command);
-    await this.timeline.run(30_000, () => answers.length > 0);
-    const [answer] = answers;
-    if (answer === undefined) throw new Error(`no answer to ${command.type} within 30 s`);
-    return answer;
+    const results = this.propose(id, command);
+    await this.timeline.run(30_000, () => results.length > 0);
+    const [result] = results;
+    if (result === undefined) throw new Error(`no answer to ${command.type} within 30 s`);
+    return result;
   }
 
   propose(id: MemberId, command: Command): CommandResult[] {
-    const answers: CommandResult[] = [];
-    this.replica(id).propose(encodeCommand(command), (result) => answers.push(result));
-    return answers;
+    const results: CommandResult[] = [];
+    this.replica(id).propose(encodeCommand(command), (result) => results.push(result));
+    return results;
   }
 
   /** The value of a key after a linearizable read through a member. */
   async read(id: MemberId, key: string): Promise<string | undefined> {
-    const answers: (string | null)[] = [];
-    this.replica(id).linearize((error) => answers.push(error === null ? null : error.message));
-    await this.timeline.run(30_000, () => answers.length > 0);
-    if (answers[0] !== null) throw new Error(answers[0] ?? "no answer within 30 s");
+    const results: (string | null)[] = [];
+    this.replica(id).linearize((error) => results.push(error === null ? null : error.message));
+    await this.timeline.run(30_000, () => results.length > 0);
+    if (results[0] !== null) throw new Error(results[0] ?? "no answer within 30 s");
     return this.local(id, key);
   }
 
@@ -241,12 +241,12 @@ export class TestCluster {
 
   /** Waits for a promise while time passes. */
   async settle<T>(promise: Promise<T>): Promise<T> {
-    let over = false;
-    const mark = (): void => {
-      over = true;
+    let isSettled = false;
+    const onSettled = (): void => {
+      isSettled = true;
     };
-    promise.then(mark, mark);
-    if (!(await this.timeline.run(60_000, () => over))) throw new Error("not settled within 60 s");
+    promise.then(onSettled, onSettled);
+    if (!(await this.timeline.run(60_000, () => isSettled))) throw new Error("not settled within 60 s");
     return await promise;
   }
 }

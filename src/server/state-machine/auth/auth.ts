@@ -11,12 +11,12 @@ import { Grants, type Permission } from "./grants.ts";
 /** The user and the role that may do everything. */
 export const ROOT = "root";
 /** Each command of a user has the name, whose length has 16 bits there (`signed`). */
-export const LONGEST_NAME = 1_024;
-const EVERYTHING: Permission = { access: Access.readWrite, key: "", rangeEnd: "\0" };
+export const MAX_USER_NAME_LENGTH = 1_024;
+const FULL_ACCESS: Permission = { access: Access.readWrite, key: "", rangeEnd: "\0" };
 
 /** Whether a user can have this name. Check names from tokens and certificates: in the log, "" means the cluster itself. */
 export function isUserName(name: unknown): name is string {
-  return typeof name === "string" && name !== "" && name.length <= LONGEST_NAME;
+  return typeof name === "string" && name !== "" && name.length <= MAX_USER_NAME_LENGTH;
 }
 
 interface User {
@@ -74,7 +74,7 @@ export class Auth implements AuthRegistry {
 
   permissionsOf(role: string): readonly Permission[] {
     const permissions = this.#role(role);
-    return role === ROOT ? [EVERYTHING] : permissions;
+    return role === ROOT ? [FULL_ACCESS] : permissions;
   }
 
   isRoot(user: string): boolean {
@@ -82,10 +82,10 @@ export class Auth implements AuthRegistry {
   }
 
   grantsOf(user: string): Grants {
-    const known = this.#grants.get(user);
-    if (known !== undefined) return known;
+    const cached = this.#grants.get(user);
+    if (cached !== undefined) return cached;
     const roles = this.#users.get(user)?.roles ?? [];
-    const permissions = roles.flatMap((role) => (role === ROOT ? [EVERYTHING] : (this.#roles.get(role) ?? [])));
+    const permissions = roles.flatMap((role) => (role === ROOT ? [FULL_ACCESS] : (this.#roles.get(role) ?? [])));
     const grants = new Grants(permissions);
     // Tokens and certificates can name any number of unknown users.
     if (this.#users.has(user)) this.#grants.set(user, grants);
@@ -104,7 +104,8 @@ export class Auth implements AuthRegistry {
     const changes: AuthChange[] = [];
     for (const role of this.roles()) {
       changes.push({ operation: roleAdd, role });
-      for (const one of this.#roles.get(role) ?? []) changes.push({ operation: roleGrantPermission, role, ...one });
+      for (const permission of this.#roles.get(role) ?? [])
+        changes.push({ operation: roleGrantPermission, role, ...permission });
     }
     for (const [user, { password, roles }] of this.#users) {
       changes.push({ operation: userAdd, user, secret: password });
@@ -131,12 +132,12 @@ export class Auth implements AuthRegistry {
         return true;
       case AuthOperation.userAdd:
         if (user === "") throw etcdErrors.userEmpty();
-        if (user.length > LONGEST_NAME) throw etcdErrors.requestTooLarge();
+        if (user.length > MAX_USER_NAME_LENGTH) throw etcdErrors.requestTooLarge();
         if (this.#users.has(user)) throw etcdErrors.userAlreadyExists();
         this.#users.set(user, { password: secret, roles: [] });
         return true;
       case AuthOperation.userDelete:
-        this.#keepRoot(user);
+        this.#protectRoot(user);
         this.#user(user);
         return this.#users.delete(user);
       case AuthOperation.userChangePassword:
@@ -152,7 +153,7 @@ export class Auth implements AuthRegistry {
         return true;
       }
       case AuthOperation.userRevokeRole: {
-        if (role === ROOT) this.#keepRoot(user);
+        if (role === ROOT) this.#protectRoot(user);
         const { roles } = this.#user(user);
         if (!roles.includes(role)) throw etcdErrors.roleNotGranted();
         this.#setRoles(user, without(roles, role));
@@ -164,7 +165,7 @@ export class Auth implements AuthRegistry {
         this.#roles.set(role, []);
         return true;
       case AuthOperation.roleDelete:
-        this.#keepRoot(role);
+        this.#protectRoot(role);
         this.#role(role);
         this.#roles.delete(role);
         for (const [name, { roles }] of this.#users) this.#setRoles(name, without(roles, role));
@@ -173,7 +174,7 @@ export class Auth implements AuthRegistry {
       case AuthOperation.roleRevokePermission: {
         const { access = Access.read, key = "", rangeEnd = "" } = permission;
         const before = this.#role(role);
-        const others = before.filter((one) => one.key !== key || one.rangeEnd !== rangeEnd);
+        const others = before.filter((existing) => existing.key !== key || existing.rangeEnd !== rangeEnd);
         if (operation === AuthOperation.roleGrantPermission) others.push({ access, key, rangeEnd });
         else if (others.length === before.length) throw etcdErrors.permissionNotGranted();
         this.#roles.set(role, others.sort(byKey));
@@ -199,13 +200,13 @@ export class Auth implements AuthRegistry {
   }
 
   /** Somebody must be able to change all this. */
-  #keepRoot(name: string): void {
+  #protectRoot(name: string): void {
     if (this.isEnabled && name === ROOT) throw etcdErrors.invalidAuthManagement();
   }
 }
 
 function without(names: readonly string[], name: string): string[] {
-  return names.filter((one) => one !== name);
+  return names.filter((other) => other !== name);
 }
 
 function byKey(a: Permission, b: Permission): number {

@@ -6,31 +6,31 @@
 
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { ByteString, LeaseId, RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
-import { type Author, CLUSTER, type Command } from "../command.ts";
+import { CLUSTER, type Command, type Principal } from "../command.ts";
 import type { LeaseRegistry } from "../leases.ts";
 import type { AuthRegistry } from "./auth.ts";
 import type { Grants } from "./grants.ts";
 
 /** @throws QuorateError if it may not */
-export function permit(auth: AuthRegistry, leases: LeaseRegistry, author: Author, command: Command): void {
-  if (!auth.isEnabled || author === CLUSTER) return;
-  if (author === null) throw etcdErrors.userEmpty();
-  if (auth.isRoot(author)) return;
-  const may = new May(auth.grantsOf(author), leases);
+export function authorize(auth: AuthRegistry, leases: LeaseRegistry, principal: Principal, command: Command): void {
+  if (!auth.isEnabled || principal === CLUSTER) return;
+  if (principal === null) throw etcdErrors.userEmpty();
+  if (auth.isRoot(principal)) return;
+  const checker = new PermissionChecker(auth.grantsOf(principal), leases);
   switch (command.type) {
     case "put":
-      return may.do({ type: "put", request: command.request });
+      return checker.checkOp({ type: "put", request: command.request });
     case "deleteRange":
-      return may.do({ type: "deleteRange", request: command.request });
+      return checker.checkOp({ type: "deleteRange", request: command.request });
     case "txn":
-      return may.transact(command.request);
+      return checker.checkTxn(command.request);
     case "leaseRevoke":
-      return may.use(command.id);
+      return checker.checkLease(command.id);
     case "leaseGrant":
     case "compact":
       // Compaction requires the root role, but that is checked before it is proposed (`server/member/access/access.ts`), as in
       // etcd. Existing logs hold compactions by other users, and replaying them must give the same state.
-      if (auth.passwordOf(author) === null) throw etcdErrors.permissionDenied();
+      if (auth.passwordOf(principal) === null) throw etcdErrors.permissionDenied();
       return;
     default:
       throw etcdErrors.permissionDenied();
@@ -38,57 +38,57 @@ export function permit(auth: AuthRegistry, leases: LeaseRegistry, author: Author
 }
 
 /** What one user may do. Each throws if it may not. */
-class May {
+class PermissionChecker {
   readonly #grants: Grants;
   readonly #leases: LeaseRegistry;
   /** Looked at already: one may have very many keys, and a transaction put as many on it. */
-  readonly #usable = new Set<LeaseId>([0n]);
+  readonly #checkedLeases = new Set<LeaseId>([0n]);
 
   constructor(grants: Grants, leases: LeaseRegistry) {
     this.#grants = grants;
     this.#leases = leases;
   }
 
-  do(op: RequestOp): void {
+  checkOp(op: RequestOp): void {
     switch (op.type) {
       case "range":
-        return this.#read(op.request.key, op.request.rangeEnd);
+        return this.#checkRead(op.request.key, op.request.rangeEnd);
       case "put": {
         const { key, lease, prevKv } = op.request;
-        this.#write(key, "");
-        if (prevKv) this.#read(key, "");
-        return this.use(lease);
+        this.#checkWrite(key, "");
+        if (prevKv) this.#checkRead(key, "");
+        return this.checkLease(lease);
       }
       case "deleteRange": {
         const { key, rangeEnd, prevKv } = op.request;
-        this.#write(key, rangeEnd);
-        if (prevKv) this.#read(key, rangeEnd);
+        this.#checkWrite(key, rangeEnd);
+        if (prevKv) this.#checkRead(key, rangeEnd);
         return;
       }
       case "txn":
-        return this.transact(op.request);
+        return this.checkTxn(op.request);
       case "empty":
         return;
     }
   }
 
-  transact({ compare, success, failure }: TxnRequest): void {
-    for (const { key, rangeEnd } of compare) this.#read(key, rangeEnd);
-    for (const op of success) this.do(op);
-    for (const op of failure) this.do(op);
+  checkTxn({ compare, success, failure }: TxnRequest): void {
+    for (const { key, rangeEnd } of compare) this.#checkRead(key, rangeEnd);
+    for (const op of success) this.checkOp(op);
+    for (const op of failure) this.checkOp(op);
   }
 
-  use(lease: LeaseId): void {
-    if (this.#usable.has(lease)) return;
-    for (const key of this.#leases.keys(lease)) this.#write(key, "");
-    this.#usable.add(lease);
+  checkLease(lease: LeaseId): void {
+    if (this.#checkedLeases.has(lease)) return;
+    for (const key of this.#leases.keys(lease)) this.#checkWrite(key, "");
+    this.#checkedLeases.add(lease);
   }
 
-  #read(key: ByteString, rangeEnd: ByteString): void {
+  #checkRead(key: ByteString, rangeEnd: ByteString): void {
     if (!this.#grants.mayRead(key, rangeEnd)) throw etcdErrors.permissionDenied();
   }
 
-  #write(key: ByteString, rangeEnd: ByteString): void {
+  #checkWrite(key: ByteString, rangeEnd: ByteString): void {
     if (!this.#grants.mayWrite(key, rangeEnd)) throw etcdErrors.permissionDenied();
   }
 }

@@ -84,13 +84,13 @@ const compare: fc.Arbitrary<Compare> = fc
     },
     { noNullPrototype: true },
   )
-  .map((one) => ({
-    ...one,
-    version: one.target === 0 ? one.version : 0,
-    createRevision: one.target === 1 ? one.createRevision : 0,
-    modRevision: one.target === 2 ? one.modRevision : 0,
-    value: one.target === 3 ? one.value : "",
-    lease: one.target === 4 ? one.lease : 0n,
+  .map((generated) => ({
+    ...generated,
+    version: generated.target === 0 ? generated.version : 0,
+    createRevision: generated.target === 1 ? generated.createRevision : 0,
+    modRevision: generated.target === 2 ? generated.modRevision : 0,
+    value: generated.target === 3 ? generated.value : "",
+    lease: generated.target === 4 ? generated.lease : 0n,
   }));
 
 export function txnRequest(depth: number): fc.Arbitrary<TxnRequest> {
@@ -112,7 +112,10 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
   { weight: 14, arbitrary: putRequest.map((request): Command => ({ type: "put", request })) },
   { weight: 3, arbitrary: deleteRangeRequest.map((request): Command => ({ type: "deleteRange", request })) },
   { weight: 6, arbitrary: txnRequest(2).map((request): Command => ({ type: "txn", request })) },
-  { weight: 2, arbitrary: fc.integer({ min: -1, max: 40 }).map((at): Command => ({ type: "compact", revision: at })) },
+  {
+    weight: 2,
+    arbitrary: fc.integer({ min: -1, max: 40 }).map((target): Command => ({ type: "compact", revision: target })),
+  },
   {
     weight: 3,
     arbitrary: fc.record(

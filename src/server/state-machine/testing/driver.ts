@@ -17,7 +17,7 @@ import { type Command, encodeCommand } from "../command.ts";
 import { type CommandResult, Keyspace, KeyspaceLoader } from "../keyspace.ts";
 import type { KeyspaceHash, KeyspaceImage } from "../snapshot-writer.ts";
 
-export const NO_PUT: PutRequest = {
+export const DEFAULT_PUT: PutRequest = {
   key: "k",
   value: "",
   lease: 0n,
@@ -25,9 +25,9 @@ export const NO_PUT: PutRequest = {
   ignoreValue: false,
   ignoreLease: false,
 };
-const NO_DELETE: DeleteRangeRequest = { key: "k", rangeEnd: "", prevKv: false };
-export const NO_TXN: TxnRequest = { compare: [], success: [], failure: [] };
-export const NO_COMPARE: Compare = {
+const DEFAULT_DELETE: DeleteRangeRequest = { key: "k", rangeEnd: "", prevKv: false };
+export const EMPTY_TXN: TxnRequest = { compare: [], success: [], failure: [] };
+export const DEFAULT_COMPARE: Compare = {
   result: 0,
   target: 0,
   key: "k",
@@ -40,11 +40,11 @@ export const NO_COMPARE: Compare = {
 };
 
 export function putOp(request: Partial<PutRequest>): RequestOp {
-  return { type: "put", request: { ...NO_PUT, ...request } };
+  return { type: "put", request: { ...DEFAULT_PUT, ...request } };
 }
 
 export function deleteOp(request: Partial<DeleteRangeRequest>): RequestOp {
-  return { type: "deleteRange", request: { ...NO_DELETE, ...request } };
+  return { type: "deleteRange", request: { ...DEFAULT_DELETE, ...request } };
 }
 
 export function rangeOp(request: Partial<RangeRequest>): RequestOp {
@@ -52,7 +52,7 @@ export function rangeOp(request: Partial<RangeRequest>): RequestOp {
 }
 
 export function txnOp(request: Partial<TxnRequest>): RequestOp {
-  return { type: "txn", request: { ...NO_TXN, ...request } };
+  return { type: "txn", request: { ...EMPTY_TXN, ...request } };
 }
 
 /** A record without what clients do not see. */
@@ -84,18 +84,19 @@ export function bytesOf(image: KeyspaceImage, chunkBytes: number = 1 << 16): Uin
   const chunks: Uint8Array[] = [];
   for (const chunk of image.chunks(chunkBytes)) chunks.push(new Uint8Array(chunk));
   const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
+  let offset = 0;
   for (const chunk of chunks) {
-    bytes.set(chunk, at);
-    at += chunk.length;
+    bytes.set(chunk, offset);
+    offset += chunk.length;
   }
   return bytes;
 }
 
 /** Loads a snapshot in chunks of a given size. */
-export function loaded(bytes: Uint8Array, chunkBytes: number = bytes.length): Keyspace {
+export function loadSnapshot(bytes: Uint8Array, chunkBytes: number = bytes.length): Keyspace {
   const loader = new KeyspaceLoader();
-  for (let at = 0; at < bytes.length; at += chunkBytes) loader.push(bytes.subarray(at, at + chunkBytes));
+  for (let offset = 0; offset < bytes.length; offset += chunkBytes)
+    loader.push(bytes.subarray(offset, offset + chunkBytes));
   return loader.finish();
 }
 
@@ -112,18 +113,18 @@ export class Driver {
     return result;
   }
 
-  put(key: string, value = "", more: Partial<PutRequest> = {}): PutResult {
-    const result = this.apply({ type: "put", request: { ...NO_PUT, key, value, ...more } });
+  put(key: string, value = "", overrides: Partial<PutRequest> = {}): PutResult {
+    const result = this.apply({ type: "put", request: { ...DEFAULT_PUT, key, value, ...overrides } });
     return result.type === "put" ? result.result : unexpected(result);
   }
 
-  delete(key: string, more: Partial<DeleteRangeRequest> = {}): DeleteRangeResult {
-    const result = this.apply({ type: "deleteRange", request: { ...NO_DELETE, key, ...more } });
+  delete(key: string, overrides: Partial<DeleteRangeRequest> = {}): DeleteRangeResult {
+    const result = this.apply({ type: "deleteRange", request: { ...DEFAULT_DELETE, key, ...overrides } });
     return result.type === "deleteRange" ? result.result : unexpected(result);
   }
 
   txn(request: Partial<TxnRequest>): TxnResult {
-    const result = this.apply({ type: "txn", request: { ...NO_TXN, ...request } });
+    const result = this.apply({ type: "txn", request: { ...EMPTY_TXN, ...request } });
     return result.type === "txn" ? result.result : unexpected(result);
   }
 
@@ -155,15 +156,15 @@ export class Driver {
   }
 
   /** Changes from a revision on: "key@revision", with "!" for a deletion and the value before, if it can be read. */
-  told(from: number): string[] {
-    const told: string[] = [];
+  changesFrom(from: number): string[] {
+    const changes: string[] = [];
     this.keyspace.forEachChange(from, (record) => {
       const previous = this.keyspace.previous(record);
       const before = previous === null ? "" : `<${previous.value}`;
-      told.push(`${record.key}${record.deleted ? "!" : ""}@${record.modRevision}${before}`);
+      changes.push(`${record.key}${record.deleted ? "!" : ""}@${record.modRevision}${before}`);
       return true;
     });
-    return told;
+    return changes;
   }
 }
 

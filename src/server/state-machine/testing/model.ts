@@ -27,7 +27,7 @@ export type ModelResult =
   | { readonly type: "leaseGrant"; readonly revision: number; readonly id: bigint; readonly ttl: number }
   | { readonly type: "error"; readonly revision: number; readonly code: string };
 
-class Refused extends Error {
+class ModelError extends Error {
   readonly code: string;
   constructor(code: string) {
     super(code);
@@ -61,7 +61,7 @@ export class Model {
     return this.changes.some((change) => change.modRevision > this.revision);
   }
 
-  get now(): number {
+  get readRevision(): number {
     return this.#inTxn ? this.revision + 1 : this.revision;
   }
 
@@ -69,23 +69,23 @@ export class Model {
     return [...new Set(this.changes.map(({ key }) => key))].sort();
   }
 
-  at(key: string, revision: number): Change | null {
+  versionAt(key: string, revision: number): Change | null {
     const found = this.changes.findLast((change) => change.key === key && change.modRevision <= revision);
     return found === undefined || found.deleted ? null : found;
   }
 
-  living(from: string, rangeEnd: string, revision: number): Change[] {
+  liveRecords(from: string, rangeEnd: string, revision: number): Change[] {
     return this.keys()
       .filter((key) => inRange(key, from, rangeEnd))
-      .map((key) => this.at(key, revision))
+      .map((key) => this.versionAt(key, revision))
       .filter((change) => change !== null);
   }
 
   range(request: RangeRequest): RangeResult {
-    const revision = request.revision > 0 ? request.revision : this.now;
-    if (revision > this.now) throw new Refused("FUTURE_REVISION");
-    if (revision < this.compactRevision) throw new Refused("COMPACTED");
-    const all = this.living(request.key, request.rangeEnd, revision);
+    const revision = request.revision > 0 ? request.revision : this.readRevision;
+    if (revision > this.readRevision) throw new ModelError("FUTURE_REVISION");
+    if (revision < this.compactRevision) throw new ModelError("COMPACTED");
+    const all = this.liveRecords(request.key, request.rangeEnd, revision);
     let kvs = all.filter(
       (kv) =>
         (!request.maxModRevision || kv.modRevision <= request.maxModRevision) &&
@@ -115,7 +115,7 @@ export class Model {
       if (this.#inTxn) this.revision++;
       return { ...result, revision: this.revision } as ModelResult;
     } catch (error) {
-      if (error instanceof Refused) return { type: "error", revision: this.revision, code: error.code };
+      if (error instanceof ModelError) return { type: "error", revision: this.revision, code: error.code };
       throw error;
     }
   }
@@ -124,38 +124,39 @@ export class Model {
     const corrupt = [...this.alarms].some((alarm) => alarm.endsWith("/2"));
     const full = [...this.alarms].some((alarm) => alarm.endsWith("/1"));
     const isWrite = !["leaseCheckpoint", "alarm", "memberAttributes", "memberUpdate", "auth"].includes(command.type);
-    if (corrupt && isWrite) throw new Refused("CORRUPT");
+    if (corrupt && isWrite) throw new ModelError("CORRUPT");
     switch (command.type) {
       case "put":
-        if (full) throw new Refused("NO_SPACE");
+        if (full) throw new ModelError("NO_SPACE");
         this.#checkLease(command.request);
         this.#checkPrevious(command.request);
         return { type: "put", result: this.#put(command.request) };
       case "deleteRange":
         return { type: "deleteRange", result: this.#delete(command.request) };
       case "txn":
-        if (full && this.#puts(command.request)) throw new Refused("NO_SPACE");
+        if (full && this.#hasPuts(command.request)) throw new ModelError("NO_SPACE");
         return { type: "txn", result: this.txn(command.request) };
       case "compact":
-        if (command.revision <= this.compactRevision) throw new Refused("COMPACTED");
-        if (command.revision > this.revision) throw new Refused("FUTURE_REVISION");
+        if (command.revision <= this.compactRevision) throw new ModelError("COMPACTED");
+        if (command.revision > this.revision) throw new ModelError("FUTURE_REVISION");
         this.compactRevision = command.revision;
         return { type: "compact" };
       case "bumpRevision":
-        if (command.revision > 8e15) throw new Refused("FUTURE_REVISION");
+        if (command.revision > 8e15) throw new ModelError("FUTURE_REVISION");
         if (command.revision > this.revision) this.compactRevision = command.revision;
         this.revision = Math.max(this.revision, command.revision);
         return { type: "compact" };
       case "leaseGrant":
-        if (full) throw new Refused("NO_SPACE");
-        if (command.id === 0n) throw new Refused("LEASE_NOT_FOUND");
-        if (command.ttl > 9e9) throw new Refused("LEASE_TTL_TOO_LARGE");
-        if (this.leases.has(command.id)) throw new Refused("LEASE_EXISTS");
+        if (full) throw new ModelError("NO_SPACE");
+        if (command.id === 0n) throw new ModelError("LEASE_NOT_FOUND");
+        if (command.ttl > 9e9) throw new ModelError("LEASE_TTL_TOO_LARGE");
+        if (this.leases.has(command.id)) throw new ModelError("LEASE_EXISTS");
         this.leases.set(command.id, { ttl: Math.max(1, command.ttl), remainingTtl: 0 });
         return { type: "leaseGrant", id: command.id, ttl: Math.max(1, command.ttl) };
       case "leaseRevoke":
-        if (!this.leases.delete(command.id)) throw new Refused("LEASE_NOT_FOUND");
-        for (const kv of this.living("", "\0", this.revision)) if (kv.lease === command.id) this.#tombstone(kv.key);
+        if (!this.leases.delete(command.id)) throw new ModelError("LEASE_NOT_FOUND");
+        for (const kv of this.liveRecords("", "\0", this.revision))
+          if (kv.lease === command.id) this.#tombstone(kv.key);
         return { type: "done" };
       case "leaseCheckpoint":
         for (const { id, remainingTtl } of command.checkpoints) {
@@ -171,18 +172,18 @@ export class Model {
       }
       case "memberAttributes":
       case "memberUpdate":
-        throw new Refused("MEMBER_NOT_FOUND");
+        throw new ModelError("MEMBER_NOT_FOUND");
       case "auth":
-        throw new Refused("ROOT_USER_NOT_EXIST");
+        throw new ModelError("ROOT_USER_NOT_EXIST");
     }
   }
 
-  #puts({ success, failure }: TxnRequest): boolean {
-    return [...success, ...failure].some((op) => op.type === "put" || (op.type === "txn" && this.#puts(op.request)));
+  #hasPuts({ success, failure }: TxnRequest): boolean {
+    return [...success, ...failure].some((op) => op.type === "put" || (op.type === "txn" && this.#hasPuts(op.request)));
   }
 
   #put(request: PutRequest): object {
-    const before = this.at(request.key, this.now);
+    const before = this.versionAt(request.key, this.readRevision);
     this.changes.push({
       key: request.key,
       value: request.ignoreValue ? (before?.value ?? "") : request.value,
@@ -201,31 +202,31 @@ export class Model {
   }
 
   #delete({ key, rangeEnd, prevKv }: { key: string; rangeEnd: string; prevKv: boolean }): object {
-    const gone = this.living(key, rangeEnd, this.now);
-    for (const kv of gone) this.#tombstone(kv.key);
-    return { deleted: gone.length, prevKvs: prevKv ? gone.map(plain) : [] };
+    const removed = this.liveRecords(key, rangeEnd, this.readRevision);
+    for (const kv of removed) this.#tombstone(kv.key);
+    return { deleted: removed.length, prevKvs: prevKv ? removed.map(plain) : [] };
   }
 
   #checkLease({ lease }: PutRequest): void {
-    if (lease !== 0n && !this.leases.has(lease)) throw new Refused("LEASE_NOT_FOUND");
+    if (lease !== 0n && !this.leases.has(lease)) throw new ModelError("LEASE_NOT_FOUND");
   }
 
   #checkPrevious(request: PutRequest): void {
-    if ((request.ignoreValue || request.ignoreLease) && this.at(request.key, this.now) === null) {
-      throw new Refused("KEY_NOT_FOUND");
+    if ((request.ignoreValue || request.ignoreLease) && this.versionAt(request.key, this.readRevision) === null) {
+      throw new ModelError("KEY_NOT_FOUND");
     }
   }
 
   txn(request: TxnRequest): TxnResult {
     // The way through, decided before anything is written.
-    const ways = new Map<TxnRequest, boolean>();
+    const outcomes = new Map<TxnRequest, boolean>();
     const decide = (txn: TxnRequest): void => {
-      const way = txn.compare.every((compare) => this.#holds(compare));
-      ways.set(txn, way);
-      for (const op of way ? txn.success : txn.failure) if (op.type === "txn") decide(op.request);
+      const succeeded = txn.compare.every((compare) => this.#holds(compare));
+      outcomes.set(txn, succeeded);
+      for (const op of succeeded ? txn.success : txn.failure) if (op.type === "txn") decide(op.request);
     };
     decide(request);
-    const taken = (txn: TxnRequest): readonly RequestOp[] => (ways.get(txn) ? txn.success : txn.failure);
+    const taken = (txn: TxnRequest): readonly RequestOp[] => (outcomes.get(txn) ? txn.success : txn.failure);
     const check = (txn: TxnRequest): void => {
       for (const op of taken(txn)) {
         if (op.type === "txn") check(op.request);
@@ -233,15 +234,15 @@ export class Model {
           this.#checkPrevious(op.request);
           this.#checkLease(op.request);
         }
-        if (op.type === "range" && op.request.revision > this.revision) throw new Refused("FUTURE_REVISION");
+        if (op.type === "range" && op.request.revision > this.revision) throw new ModelError("FUTURE_REVISION");
         if (op.type === "range" && op.request.revision !== 0 && op.request.revision < this.compactRevision) {
-          throw new Refused("COMPACTED");
+          throw new ModelError("COMPACTED");
         }
       }
     };
     check(request);
     const run = (txn: TxnRequest): TxnResult => ({
-      succeeded: ways.get(txn) === true,
+      succeeded: outcomes.get(txn) === true,
       responses: taken(txn).flatMap((op): ResponseOp[] => {
         if (op.type === "empty") return [];
         if (op.type === "txn") return [{ type: "txn", revision: 0, result: run(op.request) }];
@@ -251,38 +252,41 @@ export class Model {
             : op.type === "put"
               ? this.#put(op.request)
               : this.#delete(op.request);
-        return [{ type: op.type, revision: this.now, result } as ResponseOp];
+        return [{ type: op.type, revision: this.readRevision, result } as ResponseOp];
       }),
     });
     return run(request);
   }
 
   #holds(compare: Compare): boolean {
-    const kvs = this.living(compare.key, compare.rangeEnd, this.now);
+    const kvs = this.liveRecords(compare.key, compare.rangeEnd, this.readRevision);
     if (kvs.length === 0 && compare.target === 3) return false;
     const none = { version: 0, createRevision: 0, modRevision: 0, value: "", lease: 0n };
     const field = (["version", "createRevision", "modRevision", "value", "lease"] as const)[compare.target];
     return (kvs.length === 0 ? [none] : kvs).every((kv) => {
-      const has = field === undefined ? 0 : kv[field];
-      const wanted = field === undefined ? 0 : compare[field];
-      if (compare.result === 0) return has === wanted;
-      if (compare.result === 1) return has > wanted;
-      if (compare.result === 2) return has < wanted;
-      return compare.result === 3 ? has !== wanted : true;
+      const actual = field === undefined ? 0 : kv[field];
+      const operand = field === undefined ? 0 : compare[field];
+      if (compare.result === 0) return actual === operand;
+      if (compare.result === 1) return actual > operand;
+      if (compare.result === 2) return actual < operand;
+      return compare.result === 3 ? actual !== operand : true;
     });
   }
 
   /** The change of the same key after this one. */
   #next(change: Change): Change | undefined {
-    return this.changes.find((other, at) => other.key === change.key && at > this.changes.indexOf(change));
+    return this.changes.find((other, index) => other.key === change.key && index > this.changes.indexOf(change));
   }
 
   get keyCount(): number {
-    return this.living("", "\0", this.revision).length;
+    return this.liveRecords("", "\0", this.revision).length;
   }
 
   get liveBytes(): number {
-    return this.living("", "\0", this.revision).reduce((sum, kv) => sum + bytes(kv), this.leases.size * LEASE_BYTES);
+    return this.liveRecords("", "\0", this.revision).reduce(
+      (sum, kv) => sum + bytes(kv),
+      this.leases.size * LEASE_BYTES,
+    );
   }
 
   get historyBytes(): number {
@@ -295,11 +299,11 @@ export class Model {
   }
 
   /** What a watch is told of: changes from a revision on, and the versions before them. */
-  told(from: number): { change: KeyValue; deleted: boolean; previous: KeyValue | null }[] {
+  changesFrom(from: number): { change: KeyValue; deleted: boolean; previous: KeyValue | null }[] {
     return this.changes
       .filter((change) => change.modRevision >= from)
       .map((change) => {
-        const before = this.at(change.key, change.modRevision - 1);
+        const before = this.versionAt(change.key, change.modRevision - 1);
         const hidden = change.version === 1 || change.modRevision <= this.compactRevision || before === null;
         return { change: plain(change), deleted: change.deleted, previous: hidden ? null : plain(before) };
       });

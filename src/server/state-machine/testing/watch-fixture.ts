@@ -45,8 +45,8 @@ export class History implements HistorySource {
       if ((this.all[middle]?.modRevision ?? 0) < from) low = middle + 1;
       else high = middle;
     }
-    for (let at = low; at < this.all.length; at++) {
-      const record = this.all[at];
+    for (let index = low; index < this.all.length; index++) {
+      const record = this.all[index];
       if (record === undefined || !visit(record)) return;
     }
   }
@@ -58,44 +58,49 @@ export class History implements HistorySource {
 
 /** A sink that checks the rules of delivery as it takes what comes. */
 export class Client implements WatchSink {
-  readonly told: WatchEvent[] = [];
+  readonly received: WatchEvent[] = [];
   readonly calls: { count: number; revision: number }[] = [];
   compactedAt: number | null = null;
   /** Say "no more" at every n-th call; 0: never. */
-  readonly slowness: number;
+  readonly pauseEvery: number;
   paused = false;
-  over = false;
+  ended = false;
 
-  constructor(slowness = 0) {
-    this.slowness = slowness;
+  constructor(pauseEvery = 0) {
+    this.pauseEvery = pauseEvery;
   }
 
   events(_watcher: Watcher, events: readonly WatchEvent[], revision: number): boolean {
-    assert.equal(this.over, false, "events after the end");
+    assert.equal(this.ended, false, "events after the end");
     assert.equal(this.paused, false, "events to a paused watcher");
     assert.ok(events.length > 0, "an empty delivery");
     const before = this.calls.at(-1)?.revision ?? 0;
     for (const { kv } of events) assert.ok(kv.modRevision > before, "a revision was split between two calls");
     assert.ok((events.at(-1)?.kv.modRevision ?? 0) <= revision);
-    this.told.push(...events);
+    this.received.push(...events);
     this.calls.push({ count: events.length, revision });
-    this.paused = this.slowness > 0 && this.calls.length % this.slowness === 0;
+    this.paused = this.pauseEvery > 0 && this.calls.length % this.pauseEvery === 0;
     return !this.paused;
   }
 
   compacted(_watcher: Watcher, compactRevision: number): void {
-    assert.equal(this.over, false, "ended twice");
+    assert.equal(this.ended, false, "ended twice");
     this.compactedAt = compactRevision;
-    this.over = true;
+    this.ended = true;
   }
 
   get seen(): string[] {
-    return this.told.map(({ type, kv }) => `${type} ${kv.key}@${kv.modRevision}`);
+    return this.received.map(({ type, kv }) => `${type} ${kv.key}@${kv.modRevision}`);
   }
 }
 
-export function request(key: string, rangeEnd = "", startRevision = 0, more: Partial<WatchRequest> = {}): WatchRequest {
-  return { key, rangeEnd, startRevision, prevKv: false, noPut: false, noDelete: false, ...more };
+export function request(
+  key: string,
+  rangeEnd = "",
+  startRevision = 0,
+  overrides: Partial<WatchRequest> = {},
+): WatchRequest {
+  return { key, rangeEnd, startRevision, prevKv: false, noPut: false, noDelete: false, ...overrides };
 }
 
 export function matches({ key, rangeEnd, noPut, noDelete }: WatchRequest, record: KeyRecord): boolean {

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { ErrorCode, FrameType, frame, Setting, settingsFrame, windowUpdateFrame } from "../http2/frames.ts";
 import { prefixed, Script } from "../testing/raw-client.ts";
 import { HEAD } from "./testing/raw-server.ts";
-import { type Made, TestClient } from "./testing/test-client.ts";
+import { type TestCall, TestClient } from "./testing/test-client.ts";
 
 function concat(pieces: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(pieces.flatMap((piece) => [...piece]));
@@ -45,20 +45,24 @@ function conversation(): Uint8Array {
 }
 
 /** A client that has begun what is answered. */
-function begun(): { t: TestClient; made: Made[] } {
+function startCalls(): { t: TestClient; calls: TestCall[] } {
   const t = new TestClient();
-  const made = [t.call("1"), t.stream(), t.call("5"), t.call("7"), t.call("9"), t.call("11")];
-  const [, stream] = made;
+  const calls = [t.call("1"), t.stream(), t.call("5"), t.call("7"), t.call("9"), t.call("11")];
+  const [, stream] = calls;
   if (stream !== undefined) t.send(stream.call, "m");
-  return { t, made };
+  return { t, calls };
 }
 
 function play(chunks: readonly Uint8Array[]): unknown {
-  const { t, made } = begun();
-  for (const chunk of chunks) t.server.wire.arrive(chunk);
-  t.clock.turn();
-  const said = t.server.frames.filter(({ type }) => type !== FrameType.windowUpdate).length;
-  return { calls: made.map(({ heard }) => [heard.outcome, heard.text, heard.messages]), over: t.over, said };
+  const { t, calls } = startCalls();
+  for (const chunk of chunks) t.server.wire.receive(chunk);
+  t.clock.runImmediates();
+  const framesSent = t.server.frames.filter(({ type }) => type !== FrameType.windowUpdate).length;
+  return {
+    calls: calls.map(({ recorder }) => [recorder.outcome, recorder.text, recorder.messages]),
+    shutdownReasons: t.shutdownReasons,
+    framesSent,
+  };
 }
 
 const BYTES = conversation();
@@ -95,25 +99,25 @@ test("answers are the same in random pieces", () => {
 
 /** Whatever came: each call ends once, and nothing is left when the connection is gone, or when all time is over. */
 function assertSurvives(chunks: readonly Uint8Array[], endsBy: "the wire" | "time"): void {
-  const { t, made } = begun();
-  for (const chunk of chunks) t.server.wire.arrive(chunk);
-  t.clock.turn();
+  const { t, calls } = startCalls();
+  for (const chunk of chunks) t.server.wire.receive(chunk);
+  t.clock.runImmediates();
   if (endsBy === "the wire") t.server.wire.destroy();
   else t.clock.advance(60_000);
-  for (const { heard } of made) assert.ok(heard.isOver);
+  for (const { recorder } of calls) assert.ok(recorder.isEnded);
   t.clock.advance(60_000);
   assert.deepEqual([t.busy.at(-1), t.clock.pending], [false, 0]);
   // Those that the server ended one by one leave the connection as it is.
-  assert.ok(t.over.length === 1 || (t.over.length === 0 && endsBy === "time"));
+  assert.ok(t.shutdownReasons.length === 1 || (t.shutdownReasons.length === 0 && endsBy === "time"));
 }
 
-const ending = fc.constantFrom("the wire" as const, "time" as const);
+const endCause = fc.constantFrom("the wire" as const, "time" as const);
 
 test("random bytes leave no call without an end", () => {
   fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 100, size: "max" }), { maxLength: 10, size: "max" }),
-      ending,
+      endCause,
       assertSurvives,
     ),
     { numRuns: 300 },
@@ -124,7 +128,9 @@ test("random frames leave no call without an end", () => {
   const anyFrame = fc
     .tuple(fc.nat(10), fc.nat(255), fc.constantFrom(0, 1, 3, 5, 2), fc.uint8Array({ maxLength: 40 }))
     .map(([type, flags, stream, payload]) => frame(type, flags, stream, payload));
-  fc.assert(fc.property(fc.array(anyFrame, { maxLength: 30, size: "max" }), ending, assertSurvives), { numRuns: 500 });
+  fc.assert(fc.property(fc.array(anyFrame, { maxLength: 30, size: "max" }), endCause, assertSurvives), {
+    numRuns: 500,
+  });
 });
 
 test("a conversation with some bytes changed, left out or doubled leaves no call without an end", () => {
@@ -135,7 +141,7 @@ test("a conversation with some bytes changed, left out or doubled leaves no call
     fc.tuple(fc.constant("double" as const), at, fc.nat(60)),
   );
   fc.assert(
-    fc.property(fc.array(mutation, { minLength: 1, maxLength: 4 }), at, ending, (mutations, cut, endsBy) => {
+    fc.property(fc.array(mutation, { minLength: 1, maxLength: 4 }), at, endCause, (mutations, cut, endsBy) => {
       let bytes = [...BYTES];
       for (const [kind, where, value] of mutations) {
         if (kind === "change") bytes[where % bytes.length] = value;

@@ -2,10 +2,10 @@
 import { GrpcStatus } from "../../../errors.ts";
 import { ErrorCode } from "../http2/frames.ts";
 import type { Linked, LinkedQueue } from "../http2/linked-queue.ts";
-import { type MessageTaker, readMessages } from "../message-reader.ts";
+import { type MessageConsumer, readMessages } from "../message-reader.ts";
 import type { PartialMessage } from "../partial-message.ts";
-import type { AnswerConsumer, ClientStream, StreamFault } from "./client-stream.ts";
-import { type AnswerHead, statusOfHttp } from "./response-headers.ts";
+import type { ClientStream, ResponseConsumer, StreamFault } from "./client-stream.ts";
+import { type ResponseHead, statusOfHttp } from "./response-headers.ts";
 
 /** Why no server said how a call ended. */
 export interface CallFault {
@@ -13,7 +13,7 @@ export interface CallFault {
    * `lost`: the connection is gone, or takes no more calls, or the server refused this one. `overdue`: its time is over.
    * `tooLarge`: a message of the answer is. `broken`: the server ended it without a word, or broke the rules.
    */
-  readonly why: "lost" | "overdue" | "tooLarge" | "broken";
+  readonly reason: "lost" | "overdue" | "tooLarge" | "broken";
   readonly status: GrpcStatus;
   readonly text: string;
   /** False: the request certainly was not and will not be acted on. */
@@ -34,10 +34,10 @@ export interface CallHost {
   /** Bytes of the largest message taken. */
   readonly maxMessageBytes: number;
   /** It is over. */
-  over(call: ClientCall): void;
+  onCallEnded(call: ClientCall): void;
 }
 
-export class ClientCall implements AnswerConsumer, MessageTaker, Linked<ClientCall> {
+export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<ClientCall> {
   queue: LinkedQueue<ClientCall> | null = null;
   previous: ClientCall | null = null;
   next: ClientCall | null = null;
@@ -49,9 +49,9 @@ export class ClientCall implements AnswerConsumer, MessageTaker, Linked<ClientCa
   #stream: ClientStream | null = null;
   #partial: PartialMessage | null = null;
   /** The only message of a unary call's answer, until its status has come. */
-  #answer: Uint8Array | null = null;
+  #response: Uint8Array | null = null;
   #encoding = "identity";
-  #isOver = false;
+  #isEnded = false;
 
   constructor(host: CallHost, events: CallEvents, isUnary: boolean, deadline: number) {
     this.#host = host;
@@ -61,28 +61,28 @@ export class ClientCall implements AnswerConsumer, MessageTaker, Linked<ClientCa
   }
 
   /** Once, at once. */
-  begin(stream: ClientStream): void {
+  attach(stream: ClientStream): void {
     this.#stream = stream;
   }
 
   /** Sends a message, of a call with many; dropped when it is over. */
   send(message: Uint8Array): void {
-    if (!this.#isOver) this.#stream?.send(message);
+    if (!this.#isEnded) this.#stream?.send(message);
   }
 
   /** Messages wait at the server, but for those that it may send already. */
   pause(): void {
-    this.#stream?.hold();
+    this.#stream?.pause();
   }
 
   resume(): void {
-    this.#stream?.release();
+    this.#stream?.resume();
   }
 
   /** Gives it up; nothing is told any more. Returns whether the request may have arrived. */
   cancel(): boolean {
     const mayHaveArrived = this.#mayHaveArrived;
-    if (!this.#isOver) this.#endUs();
+    if (!this.#isEnded) this.#cancelStream();
     return mayHaveArrived;
   }
 
@@ -90,7 +90,7 @@ export class ClientCall implements AnswerConsumer, MessageTaker, Linked<ClientCa
   expire(): void {
     const mayHaveArrived = this.#mayHaveArrived;
     this.#fail({
-      why: "overdue",
+      reason: "overdue",
       status: GrpcStatus.deadlineExceeded,
       text: "no response before the deadline",
       mayHaveArrived,
@@ -98,82 +98,84 @@ export class ClientCall implements AnswerConsumer, MessageTaker, Linked<ClientCa
   }
 
   /** What the stream calls, from here on. */
-  head({ httpStatus, isGrpc, contentType, encoding }: AnswerHead): void {
+  head({ httpStatus, isGrpc, contentType, encoding }: ResponseHead): void {
     if (httpStatus !== 200) {
       const status = httpStatus ?? 0;
-      this.#endUs();
+      this.#cancelStream();
       return this.#events.ended(statusOfHttp(status), `received HTTP status ${status} instead of a gRPC response`);
     }
     this.#encoding = encoding;
-    if (!isGrpc) this.#break(`the response has content-type "${contentType}": the endpoint is not a gRPC server`);
+    if (!isGrpc)
+      this.#abortAsBroken(`the response has content-type "${contentType}": the endpoint is not a gRPC server`);
   }
 
   received(bytes: Uint8Array, from: number, to: number): void {
     this.#partial = readMessages(this, this.#partial, bytes, from, to);
   }
 
-  ended(last: AnswerHead | null): void {
-    if (this.#isOver) return;
-    const answer = this.#answer;
+  ended(last: ResponseHead | null): void {
+    if (this.#isEnded) return;
+    const response = this.#response;
     const partial = this.#partial;
-    this.#over();
-    if (last === null) return this.#breaks("the response ended without a status");
+    this.#markEnded();
+    if (last === null) return this.#reportBroken("the response ended without a status");
     const { grpcStatus, httpStatus, grpcMessage } = last;
     if (grpcStatus === null) {
-      if (httpStatus === null || httpStatus === 200) return this.#breaks("the response ended without a grpc-status");
+      if (httpStatus === null || httpStatus === 200)
+        return this.#reportBroken("the response ended without a grpc-status");
       return this.#events.ended(
         statusOfHttp(httpStatus),
         `received HTTP status ${httpStatus} instead of a gRPC response`,
       );
     }
     if (grpcStatus !== GrpcStatus.ok) return this.#events.ended(grpcStatus, grpcMessage, last?.notApplied);
-    if (partial !== null) return this.#breaks("the response ended in the middle of a message");
+    if (partial !== null) return this.#reportBroken("the response ended in the middle of a message");
     if (this.#isUnary) {
-      if (answer === null) return this.#breaks("the response has status OK but no message");
-      this.#events.message(answer);
+      if (response === null) return this.#reportBroken("the response has status OK but no message");
+      this.#events.message(response);
     }
     this.#events.ended(GrpcStatus.ok, "");
   }
 
-  failed({ kind, text, code, mayHaveArrived }: StreamFault): void {
-    if (this.#isOver) return;
-    this.#over();
-    const isLost = kind === "lost" || (kind === "reset" && !mayHaveArrived);
-    const status = isLost ? GrpcStatus.unavailable : kind === "malformed" ? GrpcStatus.internal : statusOfReset(code);
-    this.#events.failed({ why: isLost ? "lost" : "broken", status, text, mayHaveArrived });
+  failed({ type, text, code, mayHaveArrived }: StreamFault): void {
+    if (this.#isEnded) return;
+    this.#markEnded();
+    const isLost = type === "lost" || (type === "reset" && !mayHaveArrived);
+    const status = isLost ? GrpcStatus.unavailable : type === "malformed" ? GrpcStatus.internal : statusOfReset(code);
+    this.#events.failed({ reason: isLost ? "lost" : "broken", status, text, mayHaveArrived });
   }
 
   /** What the reader of messages asks, from here on. */
-  get takesMessages(): boolean {
-    return !this.#isOver;
+  get wantsMessages(): boolean {
+    return !this.#isEnded;
   }
 
-  accepts(flag: number, length: number): boolean {
+  acceptsPrefix(flag: number, length: number): boolean {
     const { maxMessageBytes } = this.#host;
     if (flag !== 0) {
-      this.#break(
+      this.#abortAsBroken(
         `a response message has compression flag ${flag} (grpc-encoding: ${this.#encoding}), but compression is not supported`,
       );
     } else if (length > maxMessageBytes) {
       const text = `a message of ${length} bytes is larger than ${maxMessageBytes}`;
-      this.#fail({ why: "tooLarge", status: GrpcStatus.resourceExhausted, text, mayHaveArrived: true });
+      this.#fail({ reason: "tooLarge", status: GrpcStatus.resourceExhausted, text, mayHaveArrived: true });
     }
-    return !this.#isOver;
+    return !this.#isEnded;
   }
 
   /** Memory is taken as bytes come, up to the largest message. */
-  keeps(): boolean {
+  addBufferedBytes(): boolean {
     return true;
   }
 
-  expects(bytes: number): void {
+  expectBytes(bytes: number): void {
     this.#stream?.expect(bytes);
   }
 
-  take(message: Uint8Array): void {
+  consumeMessage(message: Uint8Array): void {
     if (!this.#isUnary) this.#events.message(message);
-    else if (this.#answer === null) this.#answer = message;
-    else this.#break("expected one response message, but received more");
+    else if (this.#response === null) this.#response = message;
+    else this.#abortAsBroken("expected one response message, but received more");
   }
 
   get #mayHaveArrived(): boolean {
@@ -181,31 +183,31 @@ export class ClientCall implements AnswerConsumer, MessageTaker, Linked<ClientCa
   }
 
   /** The stream is still under way, and the server did wrong. */
-  #break(text: string): void {
-    this.#fail({ why: "broken", status: GrpcStatus.internal, text, mayHaveArrived: true });
+  #abortAsBroken(text: string): void {
+    this.#fail({ reason: "broken", status: GrpcStatus.internal, text, mayHaveArrived: true });
   }
 
   /** The stream is over. */
-  #breaks(text: string): void {
-    this.#events.failed({ why: "broken", status: GrpcStatus.internal, text, mayHaveArrived: true });
+  #reportBroken(text: string): void {
+    this.#events.failed({ reason: "broken", status: GrpcStatus.internal, text, mayHaveArrived: true });
   }
 
   #fail(fault: CallFault): void {
-    if (this.#isOver) return;
-    this.#endUs();
+    if (this.#isEnded) return;
+    this.#cancelStream();
     this.#events.failed(fault);
   }
 
-  #endUs(): void {
-    this.#over();
+  #cancelStream(): void {
+    this.#markEnded();
     this.#stream?.cancel();
   }
 
-  #over(): void {
-    this.#isOver = true;
+  #markEnded(): void {
+    this.#isEnded = true;
     this.#partial = null;
-    this.#answer = null;
-    this.#host.over(this);
+    this.#response = null;
+    this.#host.onCallEnded(this);
   }
 }
 

@@ -11,7 +11,7 @@
  */
 import { Flag } from "../http2/frames.ts";
 import { Outgoing } from "../http2/outgoing.ts";
-import type { AnswerHead } from "./response-headers.ts";
+import type { ResponseHead } from "./response-headers.ts";
 
 /** Bytes of DATA that a server may have on their way to one stream. */
 export const STREAM_WINDOW: number = 1 << 20;
@@ -22,7 +22,7 @@ export interface StreamFault {
    * `lost`: the connection is gone, or takes the stream no more. `reset`: the server ended it. `malformed`: the answer
    * broke the rules.
    */
-  readonly kind: "lost" | "reset" | "malformed";
+  readonly type: "lost" | "reset" | "malformed";
   readonly text: string;
   /** That of a reset; 0 for the others. */
   readonly code: number;
@@ -31,13 +31,13 @@ export interface StreamFault {
 }
 
 /** Who is given an answer. After `ended` or `failed`, of which one comes once, nothing else does. */
-export interface AnswerConsumer {
+export interface ResponseConsumer {
   /** The header block in front of the messages. */
-  head(head: AnswerHead): void;
+  head(head: ResponseHead): void;
   /** Bytes of the body: those of `bytes` from `from` up to `to`. They may be kept. */
   received(bytes: Uint8Array, from: number, to: number): void;
   /** The answer is whole. The block behind the messages, or the only one; null: there was none behind the messages. */
-  ended(last: AnswerHead | null): void;
+  ended(last: ResponseHead | null): void;
   failed(fault: StreamFault): void;
 }
 
@@ -54,7 +54,7 @@ export interface ClientStreamHost {
 export class ClientStream extends Outgoing<ClientStream> {
   /** The header block of the request. */
   readonly block: Uint8Array;
-  readonly consumer: AnswerConsumer;
+  readonly consumer: ResponseConsumer;
   /** Bytes of DATA that the server may send. */
   receiveWindow: number = STREAM_WINDOW;
   /** The last frame of the request is out. */
@@ -65,10 +65,10 @@ export class ClientStream extends Outgoing<ClientStream> {
   /** The server has said that it does not look at it. */
   isRefused = false;
   readonly #host: ClientStreamHost;
-  #isHeld = false;
+  #isPaused = false;
 
   /** @param request the only message; null: messages are sent one by one, and we never end first */
-  constructor(host: ClientStreamHost, block: Uint8Array, request: Uint8Array | null, consumer: AnswerConsumer) {
+  constructor(host: ClientStreamHost, block: Uint8Array, request: Uint8Array | null, consumer: ResponseConsumer) {
     super(0, 0);
     this.#host = host;
     this.block = block;
@@ -94,24 +94,24 @@ export class ClientStream extends Outgoing<ClientStream> {
   }
 
   /** Lets the server send no more than it was allowed already. */
-  hold(): void {
-    this.#isHeld = true;
+  pause(): void {
+    this.#isPaused = true;
   }
 
-  release(): void {
-    this.#isHeld = false;
+  resume(): void {
+    this.#isPaused = false;
     this.replenish();
   }
 
   /** After bytes have come: allows as many again, now and then. */
   replenish(): void {
-    if (this.#isHeld || this.isClosed || this.receiveWindow > STREAM_WINDOW / 2) return;
+    if (this.#isPaused || this.isClosed || this.receiveWindow > STREAM_WINDOW / 2) return;
     this.#host.grant(this, STREAM_WINDOW - this.receiveWindow);
   }
 
   /** This many bytes will come: allows them at once, instead of piece by piece. */
   expect(bytes: number): void {
     const missing = bytes - this.receiveWindow;
-    if (missing > 0 && !this.#isHeld && !this.isClosed) this.#host.grant(this, missing);
+    if (missing > 0 && !this.#isPaused && !this.isClosed) this.#host.grant(this, missing);
   }
 }

@@ -4,19 +4,19 @@
  *     waiting: the server takes no more at once ──▶ admitted: with a number ──▶ removed; the last are remembered
  */
 import { ConnectionError, mustNotBeIdle, protocolError } from "../http2/errors.ts";
-import { ErrorCode, LARGEST_STREAM_ID } from "../http2/frames.ts";
+import { ErrorCode, MAX_STREAM_ID } from "../http2/frames.ts";
 import { LinkedQueue } from "../http2/linked-queue.ts";
 import { Streams } from "../http2/streams.ts";
 import type { ClientStream } from "./client-stream.ts";
 
 export class ClientStreams {
   /** So many the server takes at once. */
-  most: number = Number.POSITIVE_INFINITY;
+  maxConcurrent: number = Number.POSITIVE_INFINITY;
   readonly #waiting = new LinkedQueue<ClientStream>();
   readonly #admitted = new Streams<ClientStream>();
   #nextId: number;
   /** The server takes no later ones. */
-  #lastTaken = LARGEST_STREAM_ID;
+  #lastAcceptedId = MAX_STREAM_ID;
 
   /** @param nextId the number of the first stream, odd */
   constructor(nextId: number) {
@@ -29,17 +29,17 @@ export class ClientStreams {
   }
 
   /** There are no more numbers. */
-  get areUsedUp(): boolean {
-    return this.#nextId > LARGEST_STREAM_ID;
+  get areIdsExhausted(): boolean {
+    return this.#nextId > MAX_STREAM_ID;
   }
 
-  wait(stream: ClientStream): void {
+  enqueue(stream: ClientStream): void {
     this.#waiting.push(stream);
   }
 
   /** The next one that may begin, in the order in which they came; null: none may, or none waits. */
   admit(): ClientStream | null {
-    if (this.areUsedUp || this.#admitted.size >= this.most) return null;
+    if (this.areIdsExhausted || this.#admitted.size >= this.maxConcurrent) return null;
     const stream = this.#waiting.shift();
     if (stream === null) return null;
     stream.id = this.#nextId;
@@ -78,15 +78,15 @@ export class ClientStreams {
   }
 
   /** The server takes no streams behind that one; a later GOAWAY cannot take that back (RFC 9113 §6.8). */
-  takenUpTo(id: number): void {
-    this.#lastTaken = Math.min(id, this.#lastTaken);
+  setLastAcceptedId(id: number): void {
+    this.#lastAcceptedId = Math.min(id, this.#lastAcceptedId);
   }
 
   /** Ends those, and returns them, that the server certainly does not look at any more when no others begin. */
-  takeOutRefused(): ClientStream[] {
-    const refused = this.all().filter((stream) => !stream.headersSent || stream.id > this.#lastTaken);
+  removeRefused(): ClientStream[] {
+    const refused = this.all().filter((stream) => !stream.headersSent || stream.id > this.#lastAcceptedId);
     for (const { id } of refused) this.remove(id, true);
-    refused.push(...this.#takeOutWaiting());
+    refused.push(...this.#removeWaiting());
     for (const stream of refused) {
       stream.isRefused = true;
       stream.close();
@@ -95,11 +95,11 @@ export class ClientStreams {
   }
 
   /** All, for the connection is gone. */
-  takeOutAll(): ClientStream[] {
-    return [...this.all(), ...this.#takeOutWaiting()];
+  takeAll(): ClientStream[] {
+    return [...this.all(), ...this.#removeWaiting()];
   }
 
-  #takeOutWaiting(): ClientStream[] {
+  #removeWaiting(): ClientStream[] {
     const waiting: ClientStream[] = [];
     for (let stream = this.#waiting.shift(); stream !== null; stream = this.#waiting.shift()) waiting.push(stream);
     return waiting;

@@ -9,7 +9,7 @@ export class Deadlines {
   readonly #open: LinkedQueue<ClientCall>;
   #timer: Scheduled | null = null;
   /** When the timer runs out, ms on the clock: not later than the first deadline, perhaps earlier. */
-  #at = Number.POSITIVE_INFINITY;
+  #firesAt = Number.POSITIVE_INFINITY;
 
   /** @param open all calls that are not over */
   constructor(clock: Clock, open: LinkedQueue<ClientCall>) {
@@ -19,17 +19,17 @@ export class Deadlines {
 
   /** One more call has to be over by then. */
   add(deadline: number, now: number): void {
-    if (deadline < this.#at) this.#watch(deadline, now);
+    if (deadline < this.#firesAt) this.#startTimer(deadline, now);
   }
 
   close(): void {
     this.#timer?.cancel();
-    this.#at = Number.POSITIVE_INFINITY;
+    this.#firesAt = Number.POSITIVE_INFINITY;
   }
 
-  #watch(at: number, now: number): void {
+  #startTimer(at: number, now: number): void {
     this.#timer?.cancel();
-    this.#at = at;
+    this.#firesAt = at;
     // Answers that came while this process stood still are read before anybody is told that there were none.
     const delayMs = Math.min(Math.max(1, at - now), MAX_TIMER_MS);
     this.#timer = this.#clock.after(delayMs, () => this.#clock.soon(() => this.#check()));
@@ -37,14 +37,14 @@ export class Deadlines {
 
   #check(): void {
     const now = this.#clock.now();
-    this.#at = Number.POSITIVE_INFINITY;
+    this.#firesAt = Number.POSITIVE_INFINITY;
     const overdue: ClientCall[] = [];
     let first = Number.POSITIVE_INFINITY;
     for (let call = this.#open.first; call !== null; call = call.next) {
       if (call.deadline <= now) overdue.push(call);
       else first = Math.min(first, call.deadline);
     }
-    if (first !== Number.POSITIVE_INFINITY) this.#watch(first, now);
+    if (first !== Number.POSITIVE_INFINITY) this.#startTimer(first, now);
     for (const call of overdue) call.expire();
   }
 }

@@ -32,45 +32,54 @@ export interface GrpcClientOptions {
   /** And given up when nothing comes for this long then, ms. */
   readonly keepaliveTimeoutMs: number;
   /** The server has greeted. Once, unless it is over before. */
-  readonly greeted: () => void;
+  readonly onReady: () => void;
   /** It takes no more calls, for the reason that is given. Once, before calls are told, and later than the constructor. */
-  readonly over: (reason: Error) => void;
+  readonly onShutdown: (reason: Error) => void;
   /** Told when a call is under way after none was, and the other way round. */
-  readonly busy?: (isBusy: boolean) => void;
+  readonly onBusyChange?: (isBusy: boolean) => void;
 }
 
 export class GrpcClient implements CallHost {
   readonly maxMessageBytes: number;
   readonly #clock: Clock;
-  readonly #busy: (isBusy: boolean) => void;
+  readonly #onBusyChange: (isBusy: boolean) => void;
   readonly #blocks: RequestBlocks;
-  readonly #open = new LinkedQueue<ClientCall>();
+  readonly #openCalls = new LinkedQueue<ClientCall>();
   readonly #deadlines: Deadlines;
   readonly #keepalive: Keepalive;
   readonly #connection: ClientConnection;
 
   /** Greets at once. */
   constructor(connection: Connection, options: GrpcClientOptions) {
-    const { clock, context, scheme, authority, maxMessageBytes, greeted, over, busy = () => undefined } = options;
+    const {
+      clock,
+      context,
+      scheme,
+      authority,
+      maxMessageBytes,
+      onReady,
+      onShutdown,
+      onBusyChange = () => undefined,
+    } = options;
     this.maxMessageBytes = maxMessageBytes;
     this.#clock = clock;
-    this.#busy = busy;
+    this.#onBusyChange = onBusyChange;
     this.#blocks = new RequestBlocks(scheme, authority);
-    this.#deadlines = new Deadlines(clock, this.#open);
+    this.#deadlines = new Deadlines(clock, this.#openCalls);
     const { keepaliveTimeMs: timeMs, keepaliveTimeoutMs: timeoutMs } = options;
     this.#keepalive = new Keepalive({
       clock,
       timeMs,
       timeoutMs,
-      isNeeded: () => !this.#open.isEmpty,
+      isNeeded: () => !this.#openCalls.isEmpty,
       ping: () => this.#connection.ping(),
-      giveUp: () => this.close(new Error(`the connection is dead: no response to a ping within ${timeoutMs} ms`)),
+      onTimeout: () => this.close(new Error(`the connection is dead: no response to a ping within ${timeoutMs} ms`)),
     });
     this.#connection = new ClientConnection(connection, context, {
-      greeted,
-      heard: () => this.#keepalive.heard(),
-      over,
-      closed: () => {
+      onReady,
+      onActivity: () => this.#keepalive.recordActivity(),
+      onShutdown,
+      onClosed: () => {
         this.#deadlines.close();
         this.#keepalive.close();
       },
@@ -88,7 +97,7 @@ export class GrpcClient implements CallHost {
    * @throws QuorateError INVALID_ARGUMENT for metadata that cannot be sent
    */
   call(path: string, request: Uint8Array, timeoutMs: number, metadata: Metadata, events: CallEvents): ClientCall {
-    return this.#begin(path, request, timeoutMs, metadata, events, true);
+    return this.#startCall(path, request, timeoutMs, metadata, events, true);
   }
 
   /**
@@ -97,12 +106,12 @@ export class GrpcClient implements CallHost {
    * @throws QuorateError INVALID_ARGUMENT for metadata that cannot be sent
    */
   stream(path: string, metadata: Metadata, events: CallEvents, request: Uint8Array | null = null): ClientCall {
-    return this.#begin(path, request, Number.POSITIVE_INFINITY, metadata, events, false);
+    return this.#startCall(path, request, Number.POSITIVE_INFINITY, metadata, events, false);
   }
 
   /** Takes no more calls, and closes when those that the server took are over; the others fail as certainly not arrived. */
   retire(reason: Error): void {
-    this.#connection.leave(reason);
+    this.#connection.drain(reason);
   }
 
   /** Ends it at once, and all calls. */
@@ -111,13 +120,13 @@ export class GrpcClient implements CallHost {
   }
 
   /** What calls call. */
-  over(call: ClientCall): void {
+  onCallEnded(call: ClientCall): void {
     if (call.queue === null) return;
-    this.#open.remove(call);
-    if (this.#open.isEmpty) this.#busy(false);
+    this.#openCalls.remove(call);
+    if (this.#openCalls.isEmpty) this.#onBusyChange(false);
   }
 
-  #begin(
+  #startCall(
     path: string,
     request: Uint8Array | null,
     timeoutMs: number,
@@ -128,13 +137,13 @@ export class GrpcClient implements CallHost {
     const block = this.#blocks.blockOf(path, timeoutMs, metadata);
     const now = this.#clock.now();
     const call = new ClientCall(this, events, isUnary, now + timeoutMs);
-    if (this.#open.isEmpty) {
-      this.#busy(true);
-      this.#keepalive.needed();
+    if (this.#openCalls.isEmpty) {
+      this.#onBusyChange(true);
+      this.#keepalive.start();
     }
-    this.#open.push(call);
+    this.#openCalls.push(call);
     this.#deadlines.add(call.deadline, now);
-    call.begin(this.#connection.open(block, request, call));
+    call.attach(this.#connection.open(block, request, call));
     return call;
   }
 }

@@ -13,35 +13,35 @@ export interface KeepaliveOptions {
   readonly timeoutMs: number;
   readonly isNeeded: () => boolean;
   readonly ping: () => void;
-  readonly giveUp: () => void;
+  readonly onTimeout: () => void;
 }
 
 export class Keepalive {
   readonly #options: KeepaliveOptions;
   /** Nobody waited before. */
   #neededSince = 0;
-  #heardAt: number;
+  #lastReceivedAt: number;
   /** It was pinged, and nothing came since. */
-  #isAsked = false;
+  #isPingOutstanding = false;
   /** Runs on when nobody waits any more, and ends by itself: calls come and go more often. */
   #timer: Scheduled | null = null;
 
   constructor(options: KeepaliveOptions) {
     this.#options = options;
-    this.#heardAt = options.clock.now();
+    this.#lastReceivedAt = options.clock.now();
   }
 
   /** Somebody waits, after nobody did. */
-  needed(): void {
+  start(): void {
     const { clock, timeMs } = this.#options;
     this.#neededSince = clock.now();
-    if (this.#timer === null) this.#watch(timeMs);
+    if (this.#timer === null) this.#startTimer(timeMs);
   }
 
   /** Something came. */
-  heard(): void {
-    this.#heardAt = this.#options.clock.now();
-    this.#isAsked = false;
+  recordActivity(): void {
+    this.#lastReceivedAt = this.#options.clock.now();
+    this.#isPingOutstanding = false;
   }
 
   close(): void {
@@ -49,7 +49,7 @@ export class Keepalive {
     this.#timer = null;
   }
 
-  #watch(delayMs: number): void {
+  #startTimer(delayMs: number): void {
     this.#timer = this.#options.clock.after(delayMs, () => this.#check());
   }
 
@@ -58,18 +58,18 @@ export class Keepalive {
     this.#timer = null;
     if (!isNeeded()) return;
     const now = clock.now();
-    const silentMs = now - Math.max(this.#heardAt, this.#neededSince);
-    if (silentMs < timeMs) return this.#watch(timeMs - silentMs);
-    this.#isAsked = true;
+    const silentMs = now - Math.max(this.#lastReceivedAt, this.#neededSince);
+    if (silentMs < timeMs) return this.#startTimer(timeMs - silentMs);
+    this.#isPingOutstanding = true;
     ping();
     // What came while this process stood still is read first: it says more than the time that has passed.
-    this.#timer = clock.after(timeoutMs, () => clock.soon(() => this.#judge()));
+    this.#timer = clock.after(timeoutMs, () => clock.soon(() => this.#checkPingTimeout()));
   }
 
-  #judge(): void {
+  #checkPingTimeout(): void {
     // Closed meanwhile.
     if (this.#timer === null) return;
-    if (this.#isAsked) return this.#options.giveUp();
+    if (this.#isPingOutstanding) return this.#options.onTimeout();
     this.#check();
   }
 }

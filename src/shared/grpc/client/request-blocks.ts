@@ -6,18 +6,18 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { CONTENT_TYPE } from "../content-type.ts";
 import { encodeBlock } from "../hpack/encoder.ts";
 import { Field } from "../hpack/field.ts";
-import { LONGEST_BLOCK } from "../http2/sender.ts";
+import { MAX_BLOCK_BYTES } from "../http2/sender.ts";
 
 /** Sent beside a request. Names in lower case. */
 export type Metadata = Readonly<Record<string, string>>;
 
 /** More would be metadata that changes with every call, such as tokens: then all are encoded anew. */
-const MOST_KEPT = 256;
+const MAX_CACHED_BLOCKS = 256;
 
 export class RequestBlocks {
   readonly #scheme: string;
   readonly #authority: string;
-  readonly #kept = new Map<string, Uint8Array>();
+  readonly #cache = new Map<string, Uint8Array>();
 
   constructor(scheme: "http" | "https", authority: string) {
     this.#scheme = scheme;
@@ -29,20 +29,20 @@ export class RequestBlocks {
    * @throws QuorateError INVALID_ARGUMENT for metadata that cannot be sent
    */
   blockOf(path: string, timeoutMs: number, metadata: Metadata): Uint8Array {
-    const timeout = timeoutText(timeoutMs);
+    const timeout = formatTimeout(timeoutMs);
     let key = `${path}\n${timeout}`;
     for (const name in metadata) key += `\n${name}:${metadata[name] ?? ""}`;
-    const known = this.#kept.get(key);
-    if (known !== undefined) return known;
+    const cached = this.#cache.get(key);
+    if (cached !== undefined) return cached;
     const block = this.#encode(path, timeout, metadata);
-    if (this.#kept.size >= MOST_KEPT) this.#kept.clear();
-    this.#kept.set(key, block);
+    if (this.#cache.size >= MAX_CACHED_BLOCKS) this.#cache.clear();
+    this.#cache.set(key, block);
     return block;
   }
 
   #encode(path: string, timeout: string, metadata: Metadata): Uint8Array {
     const entries = Object.entries(metadata);
-    for (const [name, value] of entries) mustBeSendable(name, value);
+    for (const [name, value] of entries) validateMetadata(name, value);
     const block = encodeBlock([
       [":method", "POST"],
       [":scheme", this.#scheme],
@@ -55,35 +55,35 @@ export class RequestBlocks {
       ["user-agent", "quorate"],
       ...entries,
     ]);
-    if (block.length <= LONGEST_BLOCK) return block;
-    throw invalid(`the metadata of a call has ${block.length} bytes, at most ${LONGEST_BLOCK} can be sent`);
+    if (block.length <= MAX_BLOCK_BYTES) return block;
+    throw invalidArgument(`the metadata of a call has ${block.length} bytes, at most ${MAX_BLOCK_BYTES} can be sent`);
   }
 }
 
 /** Digits that a time is rounded to. */
-const DIGITS = 2;
-const MOST_DIGITS = 99_999_999;
+const SIGNIFICANT_DIGITS = 2;
+const MAX_TIMEOUT_VALUE = 99_999_999;
 
 /**
  * "grpc-timeout". Rounded up to two digits: the caller keeps to the time itself, and the fewer texts there are, the more
  * often a block, which both ends remember, is the same. Empty: without end.
  */
-function timeoutText(timeoutMs: number): string {
+function formatTimeout(timeoutMs: number): string {
   if (timeoutMs === Number.POSITIVE_INFINITY) return "";
   const ms = Math.max(1, Math.ceil(timeoutMs));
-  const step = 10 ** Math.max(0, String(ms).length - DIGITS);
+  const step = 10 ** Math.max(0, String(ms).length - SIGNIFICANT_DIGITS);
   const rounded = Math.ceil(ms / step) * step;
-  return rounded <= MOST_DIGITS ? `${rounded}m` : `${Math.ceil(rounded / 1_000)}S`;
+  return rounded <= MAX_TIMEOUT_VALUE ? `${rounded}m` : `${Math.ceil(rounded / 1_000)}S`;
 }
 
-function mustBeSendable(name: string, value: string): void {
-  const { flaw } = new Field(name, value);
-  if (flaw !== null) throw invalid(`metadata that cannot be sent: ${flaw}`);
+function validateMetadata(name: string, value: string): void {
+  const { validationError } = new Field(name, value);
+  if (validationError !== null) throw invalidArgument(`metadata that cannot be sent: ${validationError}`);
   // Not the value: it may be a secret.
   if (!/^[\x20-\x7e]*$/.test(value))
-    throw invalid(`metadata that cannot be sent: ${name} has a character that is not ASCII`);
+    throw invalidArgument(`metadata that cannot be sent: ${name} has a character that is not ASCII`);
 }
 
-function invalid(message: string): QuorateError {
+function invalidArgument(message: string): QuorateError {
   return new QuorateError("INVALID_ARGUMENT", GrpcStatus.invalidArgument, message);
 }

@@ -6,7 +6,7 @@ import { CONNECTION_FIELDS } from "../http2/request-headers.ts";
 import { percentDecode } from "../status-message.ts";
 import { NOT_APPLIED_TRAILER } from "../trailers.ts";
 
-export interface AnswerHead {
+export interface ResponseHead {
   /** ":status"; null in a block behind messages. */
   readonly httpStatus: number | null;
   /** "content-type"; empty if it was not sent. */
@@ -25,9 +25,9 @@ export interface AnswerHead {
 }
 
 /** @param fields null: more than `maxListBytes` */
-export function readAnswerHead(fields: readonly Field[] | null, maxListBytes: number): AnswerHead {
+export function readResponseHead(fields: readonly Field[] | null, maxListBytes: number): ResponseHead {
   const values = new Map<string, string>();
-  const malformed = fields === null ? `more than ${maxListBytes} bytes of header fields` : flawOf(fields);
+  const malformed = fields === null ? `more than ${maxListBytes} bytes of header fields` : findHeaderError(fields);
   for (const { name, value } of fields ?? []) if (!values.has(name)) values.set(name, value);
   const contentType = values.get("content-type") ?? "";
   const httpStatus = values.get(":status");
@@ -37,24 +37,24 @@ export function readAnswerHead(fields: readonly Field[] | null, maxListBytes: nu
     contentType,
     isGrpc: isGrpc(contentType),
     encoding: values.get("grpc-encoding") ?? "identity",
-    grpcStatus: grpcStatus === undefined ? null : statusOf(grpcStatus),
+    grpcStatus: grpcStatus === undefined ? null : parseGrpcStatus(grpcStatus),
     grpcMessage: percentDecode(values.get("grpc-message") ?? ""),
     notApplied: values.has(NOT_APPLIED_TRAILER),
     malformed,
   };
 }
 
-function flawOf(fields: readonly Field[]): string | null {
+function findHeaderError(fields: readonly Field[]): string | null {
   let hasStatus = false;
-  let regular = false;
-  for (const { name, value, flaw } of fields) {
-    if (flaw !== null && !isBlankedMessage(name, value)) return flaw;
+  let hasRegularField = false;
+  for (const { name, value, validationError } of fields) {
+    if (validationError !== null && !isPaddedStatusMessage(name, value)) return validationError;
     if (name.charCodeAt(0) !== COLON) {
       if (CONNECTION_FIELDS.has(name)) return `${name} is not allowed in HTTP/2`;
-      regular = true;
+      hasRegularField = true;
     } else {
       if (name !== ":status") return `${name} is not a valid response header`;
-      if (regular) return ":status follows a regular header";
+      if (hasRegularField) return ":status follows a regular header";
       if (hasStatus) return "duplicate :status header";
       if (!/^[1-9]\d\d$/.test(value)) return `invalid :status "${value}"`;
       hasStatus = true;
@@ -64,11 +64,11 @@ function flawOf(fields: readonly Field[]): string | null {
 }
 
 /** gRPC lets a text begin and end with blanks, and servers send such, though HTTP/2 does not (RFC 9113 §8.2.1). */
-function isBlankedMessage(name: string, value: string): boolean {
-  return name === "grpc-message" && new Field(name, `"${value}"`).flaw === null;
+function isPaddedStatusMessage(name: string, value: string): boolean {
+  return name === "grpc-message" && new Field(name, `"${value}"`).validationError === null;
 }
 
-function statusOf(text: string): number {
+function parseGrpcStatus(text: string): number {
   return /^\d{1,9}$/.test(text) ? Number(text) : GrpcStatus.unknown;
 }
 

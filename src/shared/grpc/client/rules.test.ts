@@ -16,17 +16,17 @@ import { bytesOf } from "../testing/test-server.ts";
 import { HEAD } from "./testing/raw-server.ts";
 import { TestClient } from "./testing/test-client.ts";
 
-const nothing = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 type Play = (t: TestClient) => void;
 
 /** With a call on stream 1 under way, and one on stream 3 that the server has ended. */
-const BREAKING: readonly (readonly [name: string, play: Play, code: ErrorCode, says: RegExp])[] = [
-  ["DATA of the connection", (t) => t.server.send(frame(FrameType.data, 0, 0, nothing)), 1, /DATA must belong/],
-  ["HEADERS of the connection", (t) => t.server.send(frame(FrameType.headers, 4, 0, nothing)), 1, /HEADERS must/],
+const CONNECTION_ERRORS: readonly (readonly [name: string, play: Play, code: ErrorCode, errorPattern: RegExp])[] = [
+  ["DATA of the connection", (t) => t.server.send(frame(FrameType.data, 0, 0, EMPTY)), 1, /DATA must belong/],
+  ["HEADERS of the connection", (t) => t.server.send(frame(FrameType.headers, 4, 0, EMPTY)), 1, /HEADERS must/],
   ["RST_STREAM of the connection", (t) => t.server.send(resetStreamFrame(0, 0)), 1, /RST_STREAM must/],
-  ["PRIORITY of the connection", (t) => t.server.send(frame(FrameType.priority, 0, 0, nothing)), 1, /PRIORITY must/],
-  ["SETTINGS of a stream", (t) => t.server.send(frame(FrameType.settings, 0, 1, nothing)), 1, /SETTINGS must not/],
+  ["PRIORITY of the connection", (t) => t.server.send(frame(FrameType.priority, 0, 0, EMPTY)), 1, /PRIORITY must/],
+  ["SETTINGS of a stream", (t) => t.server.send(frame(FrameType.settings, 0, 1, EMPTY)), 1, /SETTINGS must not/],
   ["PING of a stream", (t) => t.server.send(frame(FrameType.ping, 0, 1, new Uint8Array(8))), 1, /PING must not/],
   ["GOAWAY of a stream", (t) => t.server.send(frame(FrameType.goAway, 0, 1, new Uint8Array(8))), 1, /GOAWAY must/],
   [
@@ -36,8 +36,8 @@ const BREAKING: readonly (readonly [name: string, play: Play, code: ErrorCode, s
     /8 bytes of payload, not 7/,
   ],
   ["a short GOAWAY", (t) => t.server.send(frame(FrameType.goAway, 0, 0, new Uint8Array(7))), 6, /at least 8 bytes/],
-  ["a short RST_STREAM", (t) => t.server.send(frame(FrameType.resetStream, 0, 1, nothing)), 6, /4 bytes/],
-  ["a short WINDOW_UPDATE", (t) => t.server.send(frame(FrameType.windowUpdate, 0, 1, nothing)), 6, /4 bytes/],
+  ["a short RST_STREAM", (t) => t.server.send(frame(FrameType.resetStream, 0, 1, EMPTY)), 6, /4 bytes/],
+  ["a short WINDOW_UPDATE", (t) => t.server.send(frame(FrameType.windowUpdate, 0, 1, EMPTY)), 6, /4 bytes/],
   ["odd SETTINGS", (t) => t.server.send(frame(FrameType.settings, 0, 0, new Uint8Array(5))), 6, /multiple of six/],
   [
     "an acknowledgement that says more",
@@ -45,18 +45,23 @@ const BREAKING: readonly (readonly [name: string, play: Play, code: ErrorCode, s
     6,
     /0 bytes/,
   ],
-  ["SETTINGS_ENABLE_PUSH", (t) => t.server.set([[Setting.enablePush, 1]]), 1, /SETTINGS_ENABLE_PUSH to 1/],
+  ["SETTINGS_ENABLE_PUSH", (t) => t.server.sendSettings([[Setting.enablePush, 1]]), 1, /SETTINGS_ENABLE_PUSH to 1/],
   [
     "a frame size that may not be",
-    (t) => t.server.set([[Setting.maxFrameSize, 100]]),
+    (t) => t.server.sendSettings([[Setting.maxFrameSize, 100]]),
     1,
     /SETTINGS_MAX_FRAME_SIZE is 100/,
   ],
-  ["a window that may not be", (t) => t.server.set([[Setting.initialWindowSize, 2 ** 31]]), 3, /largest window/],
+  [
+    "a window that may not be",
+    (t) => t.server.sendSettings([[Setting.initialWindowSize, 2 ** 31]]),
+    3,
+    /largest window/,
+  ],
   ["a push", (t) => t.server.send(frame(FrameType.pushPromise, 4, 1, new Uint8Array(4))), 1, /PUSH_PROMISE/],
   [
     "DATA for a stream that was not opened",
-    (t) => t.server.send(frame(FrameType.data, 0, 9, nothing)),
+    (t) => t.server.send(frame(FrameType.data, 0, 9, EMPTY)),
     1,
     /stream 9, which was not/,
   ],
@@ -79,21 +84,21 @@ const BREAKING: readonly (readonly [name: string, play: Play, code: ErrorCode, s
   ["a window beyond 2^31 - 1", (t) => t.server.send(windowUpdateFrame(0, 2 ** 31 - 1)), 3, /grew beyond/],
   [
     "CONTINUATION of nothing",
-    (t) => t.server.send(frame(FrameType.continuation, 4, 1, nothing)),
+    (t) => t.server.send(frame(FrameType.continuation, 4, 1, EMPTY)),
     1,
     /CONTINUATION without/,
   ],
   [
     "something within a header block",
-    (t) => t.server.send(frame(FrameType.headers, 0, 1, nothing), frame(FrameType.ping, 0, 0, new Uint8Array(8))),
+    (t) => t.server.send(frame(FrameType.headers, 0, 1, EMPTY), frame(FrameType.ping, 0, 0, new Uint8Array(8))),
     1,
     /expected CONTINUATION/,
   ],
   [
     "a header block without end",
     (t) => {
-      t.server.send(frame(FrameType.headers, 0, 1, nothing));
-      for (let n = 0; n < 17; n++) t.server.send(frame(FrameType.continuation, 0, 1, nothing));
+      t.server.send(frame(FrameType.headers, 0, 1, EMPTY));
+      for (let n = 0; n < 17; n++) t.server.send(frame(FrameType.continuation, 0, 1, EMPTY));
     },
     ErrorCode.enhanceYourCalm,
     /more than 16 CONTINUATION/,
@@ -118,25 +123,25 @@ const BREAKING: readonly (readonly [name: string, play: Play, code: ErrorCode, s
   ],
 ];
 
-for (const [name, play, code, says] of BREAKING) {
+for (const [name, play, code, errorPattern] of CONNECTION_ERRORS) {
   test(`${name}: the connection ends, in words, and the call may have arrived`, () => {
     const t = new TestClient();
-    const { heard } = t.call("a");
+    const { recorder } = t.call("a");
     t.call("b");
-    t.server.answer(3, "b");
+    t.server.respond(3, "b");
     play(t);
-    assert.equal(t.server.goodbye?.code, code);
-    assert.match(t.server.goodbye?.text ?? "", says);
-    assert.equal(t.over.length, 1);
-    assert.match(t.over[0]?.message ?? "", /^HTTP\/2 protocol error from the server: /);
-    assert.match(heard.fault?.text ?? "", says);
-    assert.equal(heard.outcome, "lost, may have arrived");
+    assert.equal(t.server.receivedGoAway?.code, code);
+    assert.match(t.server.receivedGoAway?.text ?? "", errorPattern);
+    assert.equal(t.shutdownReasons.length, 1);
+    assert.match(t.shutdownReasons[0]?.message ?? "", /^HTTP\/2 protocol error from the server: /);
+    assert.match(recorder.fault?.text ?? "", errorPattern);
+    assert.equal(recorder.outcome, "lost, may have arrived");
     assert.ok(t.server.wire.isClosed);
     assert.equal(t.clock.pending, 0);
   });
 }
 
-const MALFORMED: readonly (readonly [name: string, play: Play, code: ErrorCode, says: RegExp])[] = [
+const MALFORMED: readonly (readonly [name: string, play: Play, code: ErrorCode, errorPattern: RegExp])[] = [
   ["DATA in front", (t) => t.server.message(1, "a"), 1, /received DATA before/],
   ["no :status", (t) => t.server.head(1, [["a", "b"]]), 1, /:status is missing/],
   ["a :status that is none", (t) => t.server.head(1, [[":status", "abc"]]), 1, /invalid :status "abc"/],
@@ -175,7 +180,7 @@ const MALFORMED: readonly (readonly [name: string, play: Play, code: ErrorCode, 
     "a second :status",
     (t) => {
       t.server.head(1);
-      t.server.refuse(1, 0);
+      t.server.sendTrailersOnly(1, 0);
     },
     1,
     /received a second :status/,
@@ -196,67 +201,67 @@ const MALFORMED: readonly (readonly [name: string, play: Play, code: ErrorCode, 
   ],
 ];
 
-for (const [name, play, code, says] of MALFORMED) {
+for (const [name, play, code, errorPattern] of MALFORMED) {
   test(`an answer with ${name}: its stream is reset, others go on`, () => {
     const t = new TestClient();
-    const { heard, call } = name.startsWith("more DATA") ? t.stream() : t.call("a");
+    const { recorder, call } = name.startsWith("more DATA") ? t.stream() : t.call("a");
     call.pause();
     if (name.startsWith("more DATA")) t.send(call, "a");
     play(t);
-    t.clock.turn();
-    assert.equal(heard.outcome, "broken, may have arrived");
-    assert.match(heard.fault?.text ?? "", says);
+    t.clock.runImmediates();
+    assert.equal(recorder.outcome, "broken, may have arrived");
+    assert.match(recorder.fault?.text ?? "", errorPattern);
     assert.equal(t.server.request(1).reset, code);
     const other = t.call("b");
-    t.server.answer(3, "c");
-    assert.deepEqual([other.heard.messages, t.over.length], [["c"], 0]);
+    t.server.respond(3, "c");
+    assert.deepEqual([other.recorder.messages, t.shutdownReasons.length], [["c"], 0]);
   });
 }
 
 test("what comes late for a stream that we have reset is let pass, and the tables stay in step", () => {
   const t = new TestClient();
   const calls = Array.from({ length: 200 }, () => t.begin("a"));
-  t.clock.turn();
+  t.clock.runImmediates();
   for (const { call } of calls) call.cancel();
-  t.clock.turn();
-  for (const id of t.server.begun) {
+  t.clock.runImmediates();
+  for (const id of t.server.streamIds) {
     t.server.head(id, [...HEAD, [`x-${id}`, "y"]]);
     t.server.message(id, "late");
     t.server.send(windowUpdateFrame(id, 1));
     t.server.trailers(id);
   }
-  const { heard } = t.call("b");
-  t.server.answer(401, "c");
-  assert.deepEqual([heard.messages, t.over.length], [["c"], 0]);
+  const { recorder } = t.call("b");
+  t.server.respond(401, "c");
+  assert.deepEqual([recorder.messages, t.shutdownReasons.length], [["c"], 0]);
 });
 
 test("what nobody knows is ignored", () => {
   const t = new TestClient();
-  const { heard } = t.call("a");
+  const { recorder } = t.call("a");
   t.server.send(
     frame(99, 255, 4, bytesOf("x")),
     settingsFrame([[77, 5]]),
     frame(FrameType.ping, Flag.ack, 0, new Uint8Array(8)),
   );
-  t.server.answer(1, "b");
-  assert.deepEqual(heard.messages, ["b"]);
+  t.server.respond(1, "b");
+  assert.deepEqual(recorder.messages, ["b"]);
 });
 
 test("padding and blocks in pieces are read", () => {
   const t = new TestClient();
-  const { heard } = t.call("a");
+  const { recorder } = t.call("a");
   const { script } = t.server;
   t.server.send(script.headers(1, HEAD, { padding: 9, pieces: 3, priority: true }));
   t.server.send(script.data(1, prefixed("b"), false, 7));
   t.server.trailers(1);
-  assert.deepEqual(heard.messages, ["b"]);
+  assert.deepEqual(recorder.messages, ["b"]);
 });
 
 test("pings and settings are acknowledged", () => {
   const t = new TestClient();
   t.server.send(frame(FrameType.ping, Flag.none, 0, Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8)));
-  t.server.set([[Setting.initialWindowSize, DEFAULT_WINDOW]]);
-  t.clock.turn();
+  t.server.sendSettings([[Setting.initialWindowSize, DEFAULT_WINDOW]]);
+  t.clock.runImmediates();
   const acks = t.server.frames.filter(({ flags }) => flags === Flag.ack);
   assert.deepEqual(
     acks.map(({ type, payload }) => [type, payload.length]),
@@ -272,29 +277,26 @@ test("a server that asks and does not read loses the connection", () => {
   const t = new TestClient();
   t.server.wire.isStalled = true;
   for (let n = 0; n < 11_000; n++) t.server.send(frame(FrameType.ping, Flag.none, 0, new Uint8Array(8)));
-  assert.equal(t.over.length, 1);
-  assert.match(t.over[0]?.message ?? "", /without reading the replies/);
+  assert.equal(t.shutdownReasons.length, 1);
+  assert.match(t.shutdownReasons[0]?.message ?? "", /without reading the replies/);
 });
 
 test("who does not speak HTTP/2 is found out at the first word", () => {
-  for (const words of [
+  for (const banner of [
     "HTTP/1.1 400 Bad Request\r\n\r\n",
     "\x15\x03\x01\x00\x02\x02\x46",
     "220 mail.example ESMTP\r\n",
   ]) {
     const t = new TestClient(null);
-    t.server.send(bytesOf(words));
+    t.server.send(bytesOf(banner));
     // Less than a frame's header may still become one.
-    if (words.length < 9) t.server.send(bytesOf("\x00\x00\x00"));
-    assert.deepEqual([t.greeted, t.over.length], [0, 1]);
-    assert.match(t.over[0]?.message ?? "", /the endpoint does not speak HTTP\/2/);
+    if (banner.length < 9) t.server.send(bytesOf("\x00\x00\x00"));
+    assert.deepEqual([t.readyCount, t.shutdownReasons.length], [0, 1]);
+    assert.match(t.shutdownReasons[0]?.message ?? "", /the endpoint does not speak HTTP\/2/);
   }
-  for (const first of [
-    frame(FrameType.ping, 0, 0, new Uint8Array(8)),
-    frame(FrameType.settings, Flag.ack, 0, nothing),
-  ]) {
+  for (const first of [frame(FrameType.ping, 0, 0, new Uint8Array(8)), frame(FrameType.settings, Flag.ack, 0, EMPTY)]) {
     const t = new TestClient(null);
     t.server.send(first);
-    assert.deepEqual([t.greeted, t.over.length], [0, 1]);
+    assert.deepEqual([t.readyCount, t.shutdownReasons.length], [0, 1]);
   }
 });

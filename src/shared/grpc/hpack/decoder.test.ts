@@ -239,14 +239,14 @@ test("random bytes are decoded or refused, never more", () => {
 });
 
 test("a field knows what makes it malformed", () => {
-  const flaw = (n: string, v: string): string | null => {
+  const validationError = (n: string, v: string): string | null => {
     const fields = new HpackDecoder(4096, MAX_LIST);
     const block = encodeBlock([[n, v]]);
-    return fields.decode(block, 0, block.length)?.[0]?.flaw ?? null;
+    return fields.decode(block, 0, block.length)?.[0]?.validationError ?? null;
   };
-  assert.equal(flaw("x-y_z.1", "a b\tc\xff"), null);
-  assert.equal(flaw(":path", "/"), null);
-  assert.equal(flaw("x", ""), null);
+  assert.equal(validationError("x-y_z.1", "a b\tc\xff"), null);
+  assert.equal(validationError(":path", "/"), null);
+  assert.equal(validationError("x", ""), null);
   for (const [n, v] of [
     ["", "x"],
     [":", "x"],
@@ -261,6 +261,6 @@ test("a field knows what makes it malformed", () => {
     ["x", " a"],
     ["x", "a\t"],
   ] as const) {
-    assert.notEqual(flaw(n, v), null, `${n}=${v}`);
+    assert.notEqual(validationError(n, v), null, `${n}=${v}`);
   }
 });

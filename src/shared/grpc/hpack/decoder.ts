@@ -23,7 +23,7 @@ const SIZE_UPDATE = 0x20;
 const HUFFMAN = 0x80;
 
 /** Larger numbers than any that makes sense are refused before they overflow: 2^28 and above. */
-const LONGEST_CONTINUATION = 4;
+const MAX_CONTINUATION_BYTES = 4;
 /** Strings are made from this many characters at once; more could exceed an engine's limit on arguments. */
 const CHARACTERS_PER_CALL = 4096;
 
@@ -65,16 +65,16 @@ export class HpackDecoder {
       const first = bytes[this.#at] ?? 0;
       let field: Field;
       if (first >= INDEXED) {
-        field = this.#lookUp(this.#integer(7));
+        field = this.#lookUp(this.#readInteger(7));
       } else if (first >= INCREMENTAL) {
-        field = this.#literal(6);
+        field = this.#readLiteral(6);
         this.#table.add(field);
       } else if (first >= SIZE_UPDATE) {
         if (!mayResize) throw new HpackError("a dynamic table size update follows a header field");
         this.#resize();
         continue;
       } else {
-        field = this.#literal(4);
+        field = this.#readLiteral(4);
       }
       mayResize = false;
       size += field.size;
@@ -91,56 +91,56 @@ export class HpackDecoder {
   }
 
   #resize(): void {
-    const size = this.#integer(5);
+    const size = this.#readInteger(5);
     if (size > this.#capacity) {
       throw new HpackError(`dynamic table size ${size} exceeds the limit of ${this.#capacity} octets`);
     }
     this.#table.resize(size);
   }
 
-  #literal(prefixBits: number): Field {
-    const index = this.#integer(prefixBits);
-    const name = index === 0 ? this.#string() : this.#lookUp(index).name;
-    return new Field(name, this.#string());
+  #readLiteral(prefixBits: number): Field {
+    const index = this.#readInteger(prefixBits);
+    const name = index === 0 ? this.#readString() : this.#lookUp(index).name;
+    return new Field(name, this.#readString());
   }
 
   /** A number whose first bits are the last `prefixBits` of the next byte (RFC 7541 §5.1). */
-  #integer(prefixBits: number): number {
-    const most = (1 << prefixBits) - 1;
-    const prefix = this.#byte() & most;
-    if (prefix < most) return prefix;
-    let value = most;
-    for (let n = 0; n < LONGEST_CONTINUATION; n++) {
-      const byte = this.#byte();
+  #readInteger(prefixBits: number): number {
+    const maxPrefix = (1 << prefixBits) - 1;
+    const prefix = this.#readByte() & maxPrefix;
+    if (prefix < maxPrefix) return prefix;
+    let value = maxPrefix;
+    for (let n = 0; n < MAX_CONTINUATION_BYTES; n++) {
+      const byte = this.#readByte();
       value += (byte & 0x7f) << (7 * n);
       if (byte < 0x80) return value;
     }
     throw new HpackError("a number of more than 28 bits");
   }
 
-  #byte(): number {
+  #readByte(): number {
     if (this.#at >= this.#end) throw new HpackError("the block ends within a field");
     return this.#bytes[this.#at++] ?? 0;
   }
 
-  #string(): string {
+  #readString(): string {
     const isHuffman = ((this.#bytes[this.#at] ?? 0) & HUFFMAN) !== 0;
-    const length = this.#integer(7);
+    const length = this.#readInteger(7);
     const start = this.#at;
     const end = start + length;
     if (end > this.#end) throw new HpackError(`a string of ${length} octets where ${this.#end - start} are left`);
     this.#at = end;
-    if (!isHuffman) return textOf(this.#bytes, start, end);
+    if (!isHuffman) return decodeLatin1(this.#bytes, start, end);
     const characters = huffmanDecode(this.#bytes, start, end);
     if (characters === null) throw new HpackError("a string has invalid Huffman encoding");
-    return textOf(characters, 0, characters.length);
+    return decodeLatin1(characters, 0, characters.length);
   }
 }
 
 const EMPTY = new Uint8Array(0);
 
 /** One character for each byte. */
-function textOf(bytes: Uint8Array, from: number, to: number): string {
+function decodeLatin1(bytes: Uint8Array, from: number, to: number): string {
   let text = "";
   for (let at = from; at < to; at += CHARACTERS_PER_CALL) {
     const piece = bytes.subarray(at, Math.min(to, at + CHARACTERS_PER_CALL));

@@ -8,7 +8,7 @@
 import type { Field } from "./field.ts";
 
 /** No field is smaller (RFC 7541 §4.1). */
-const SMALLEST_FIELD = 32;
+const MIN_FIELD_SIZE = 32;
 
 export class DynamicTable {
   /** Changes when what stands at some index may have changed. */
@@ -21,7 +21,7 @@ export class DynamicTable {
 
   /** @param capacity octets that the peer may use at most */
   constructor(capacity: number) {
-    const slots = Math.max(1, Math.floor(capacity / SMALLEST_FIELD));
+    const slots = Math.max(1, Math.floor(capacity / MIN_FIELD_SIZE));
     this.#slots = Array<undefined>(slots).fill(undefined);
     this.#maxSize = capacity;
   }

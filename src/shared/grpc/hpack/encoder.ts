@@ -11,9 +11,9 @@ const LITERAL = 0x00;
 export function encodeBlock(fields: readonly (readonly [name: string, value: string])[]): Uint8Array {
   const bytes: number[] = [];
   for (const [name, value] of fields) {
-    const whole = STATIC_TABLE.findIndex((field) => field?.name === name && field.value === value);
-    if (whole > 0) {
-      writeInteger(bytes, INDEXED, 7, whole);
+    const exactIndex = STATIC_TABLE.findIndex((field) => field?.name === name && field.value === value);
+    if (exactIndex > 0) {
+      writeInteger(bytes, INDEXED, 7, exactIndex);
       continue;
     }
     const index = STATIC_TABLE.findIndex((field) => field?.name === name);
@@ -26,13 +26,13 @@ export function encodeBlock(fields: readonly (readonly [name: string, value: str
 
 /** Appends a number behind the `8 - prefixBits` bits of `first` (RFC 7541 §5.1). */
 export function writeInteger(bytes: number[], first: number, prefixBits: number, value: number): void {
-  const most = (1 << prefixBits) - 1;
-  if (value < most) {
+  const maxPrefix = (1 << prefixBits) - 1;
+  if (value < maxPrefix) {
     bytes.push(first | value);
     return;
   }
-  bytes.push(first | most);
-  let rest = value - most;
+  bytes.push(first | maxPrefix);
+  let rest = value - maxPrefix;
   for (; rest >= 0x80; rest >>>= 7) bytes.push((rest & 0x7f) | 0x80);
   bytes.push(rest);
 }

@@ -14,17 +14,17 @@ export class Field {
   /** Octets as HPACK and SETTINGS_MAX_HEADER_LIST_SIZE count them. */
   readonly size: number;
   /** What makes a message that has it malformed (RFC 9113 §8.2.1), in words; null for a sound field. */
-  readonly flaw: string | null;
+  readonly validationError: string | null;
 
   constructor(name: string, value: string) {
     this.name = name;
     this.value = value;
     this.size = name.length + value.length + OVERHEAD;
-    this.flaw = flawOf(name, value);
+    this.validationError = findFieldError(name, value);
   }
 }
 
-function flawOf(name: string, value: string): string | null {
+function findFieldError(name: string, value: string): string | null {
   // Only the first character may be a colon: then it is a pseudo-header field.
   const start = name.charCodeAt(0) === COLON ? 1 : 0;
   if (name.length === start) return "a field without a name";

@@ -29,17 +29,17 @@ const LENGTHS: readonly number[] = [
 ];
 
 const END_OF_STRING = 256;
-const LONGEST = 30;
+const MAX_CODE_BITS = 30;
 /** The shortest code: a string of n octets is at most n * 8 / 5 characters. */
-const SHORTEST = 5;
+const MIN_CODE_BITS = 5;
 /** A string is filled up with the first bits of the end of string, fewer than eight of them. */
-const MOST_PADDING = 7;
+const MAX_PADDING_BITS = 7;
 
 /** Code of each symbol, to the right; for tests that write strings. */
 export function huffmanCodes(): readonly { readonly bits: number; readonly length: number }[] {
   const codes = LENGTHS.map((length) => ({ bits: 0, length }));
   let next = 0;
-  for (let length = SHORTEST; length <= LONGEST; length++) {
+  for (let length = MIN_CODE_BITS; length <= MAX_CODE_BITS; length++) {
     next <<= 1;
     for (const code of codes) if (code.length === length) code.bits = next++;
   }
@@ -48,9 +48,9 @@ export function huffmanCodes(): readonly { readonly bits: number; readonly lengt
 
 /** What a step from a node with four bits leads to: the next node, and what was completed on the way. */
 const FAIL = 0xffff;
-const NOTHING = 0xffff;
+const NO_OCTET = 0xffff;
 
-interface Steps {
+interface TransitionTable {
   /** By node * 16 + four bits: the next node, or FAIL. */
   readonly next: Uint16Array<ArrayBuffer>;
   /** By the same: the octet completed, or NOTHING. */
@@ -61,44 +61,44 @@ interface Steps {
 
 const ROOT = 0;
 // Built on first use, to keep it out of the import time.
-let steps: Steps | undefined;
+let transitions: TransitionTable | undefined;
 
-function buildSteps(): Steps {
+function buildTransitions(): TransitionTable {
   // Children of each inner node: another inner node, or a symbol as -1 - symbol.
   const children: [number, number][] = [[ROOT, ROOT]];
   huffmanCodes().forEach(({ bits, length }, symbol) => {
     let node = ROOT;
     for (let left = length - 1; left > 0; left--) {
-      const way = ((bits >>> left) & 1) as 0 | 1;
+      const bit = ((bits >>> left) & 1) as 0 | 1;
       const pair = children[node] as [number, number];
-      if (pair[way] === ROOT) {
-        pair[way] = children.length;
+      if (pair[bit] === ROOT) {
+        pair[bit] = children.length;
         children.push([ROOT, ROOT]);
       }
-      node = pair[way];
+      node = pair[bit];
     }
     (children[node] as [number, number])[(bits & 1) as 0 | 1] = -1 - symbol;
   });
   const next = new Uint16Array(children.length * 16).fill(FAIL);
-  const octet = new Uint16Array(children.length * 16).fill(NOTHING);
+  const octet = new Uint16Array(children.length * 16).fill(NO_OCTET);
   const mayEnd = new Uint8Array(children.length);
   for (let from = 0; from < children.length; from++) {
-    for (let four = 0; four < 16; four++) {
+    for (let nibble = 0; nibble < 16; nibble++) {
       let node = from;
       for (let left = 3; left >= 0 && node !== FAIL; left--) {
-        const child = (children[node] as [number, number])[((four >>> left) & 1) as 0 | 1];
+        const child = (children[node] as [number, number])[((nibble >>> left) & 1) as 0 | 1];
         if (child >= 0) node = child;
         else if (child === -1 - END_OF_STRING) node = FAIL;
         else {
-          octet[from * 16 + four] = -1 - child;
+          octet[from * 16 + nibble] = -1 - child;
           node = ROOT;
         }
       }
-      next[from * 16 + four] = node;
+      next[from * 16 + nibble] = node;
     }
   }
   // Along the end of string, which is all ones.
-  for (let node = ROOT, depth = 0; depth <= MOST_PADDING; depth++) {
+  for (let node = ROOT, depth = 0; depth <= MAX_PADDING_BITS; depth++) {
     mayEnd[node] = 1;
     node = (children[node] as [number, number])[1];
   }
@@ -113,20 +113,20 @@ let characters: Uint8Array<ArrayBuffer> = new Uint8Array(1024);
  * Returns null if that is no string of this code: the end of string in it, or other padding than the RFC's.
  */
 export function huffmanDecode(bytes: Uint8Array, from: number, to: number): Uint8Array | null {
-  steps ??= buildSteps();
-  const most = Math.ceil(((to - from) * 8) / SHORTEST);
-  if (characters.length < most) characters = new Uint8Array(2 * most);
+  transitions ??= buildTransitions();
+  const maxLength = Math.ceil(((to - from) * 8) / MIN_CODE_BITS);
+  if (characters.length < maxLength) characters = new Uint8Array(2 * maxLength);
   let node = ROOT;
   let length = 0;
   for (let at = from; at < to; at++) {
     const byte = bytes[at] ?? 0;
     for (let shift = 4; shift >= 0; shift -= 4) {
       const step = node * 16 + ((byte >>> shift) & 15);
-      const completed = steps.octet[step] ?? NOTHING;
-      if (completed !== NOTHING) characters[length++] = completed;
-      node = steps.next[step] ?? FAIL;
+      const completed = transitions.octet[step] ?? NO_OCTET;
+      if (completed !== NO_OCTET) characters[length++] = completed;
+      node = transitions.next[step] ?? FAIL;
       if (node === FAIL) return null;
     }
   }
-  return steps.mayEnd[node] === 1 ? characters.subarray(0, length) : null;
+  return transitions.mayEnd[node] === 1 ? characters.subarray(0, length) : null;
 }

@@ -1,15 +1,15 @@
 /** What one client has left of what it may do for nothing. Who has used it up loses the connection. */
 import type { Clock } from "../../../environment.ts";
-import { tooMuch } from "./errors.ts";
+import { excessiveLoadError } from "./errors.ts";
 import type { Limits } from "./limits.ts";
 import { PingGuard } from "./ping-guard.ts";
-import { Budget } from "./token-bucket.ts";
+import { TokenBucket } from "./token-bucket.ts";
 
-export class Patience {
+export class AbuseLimits {
   readonly #clock: Clock;
-  readonly #resets: Budget;
-  readonly #idleFrames: Budget;
-  readonly #settings: Budget;
+  readonly #resets: TokenBucket;
+  readonly #idleFrames: TokenBucket;
+  readonly #settings: TokenBucket;
   readonly #pings: PingGuard;
   readonly #maxLateResets: number;
   /** Resets that may have crossed the end of their stream on the network. */
@@ -18,37 +18,37 @@ export class Patience {
   constructor(clock: Clock, limits: Limits) {
     const now = clock.now();
     this.#clock = clock;
-    this.#resets = new Budget(limits.resets, now);
-    this.#idleFrames = new Budget(limits.idleFrames, now);
-    this.#settings = new Budget(limits.settings, now);
+    this.#resets = new TokenBucket(limits.resets, now);
+    this.#idleFrames = new TokenBucket(limits.idleFrames, now);
+    this.#settings = new TokenBucket(limits.settings, now);
     this.#pings = new PingGuard(limits);
     this.#maxLateResets = limits.maxConcurrentStreams;
   }
 
   /** A stream ended by a reset. @throws ConnectionError if there were too many */
-  reset(): void {
-    if (!this.#resets.spend(this.#clock.now())) throw tooMuch("too many streams were reset");
+  recordReset(): void {
+    if (!this.#resets.spend(this.#clock.now())) throw excessiveLoadError("too many streams were reset");
   }
 
   /** A stream was served to its end. */
-  completed(): void {
+  recordCompletion(): void {
     if (this.#lateResets < this.#maxLateResets) this.#lateResets += 1;
   }
 
   /** A closed stream was reset. One reset per completed stream is free. @throws ConnectionError if there were too many */
-  lateReset(): void {
+  recordLateReset(): void {
     if (this.#lateResets > 0) this.#lateResets -= 1;
-    else this.idleFrame();
+    else this.recordIdleFrame();
   }
 
   /** A frame came that brings nothing on. @throws ConnectionError if there were too many */
-  idleFrame(): void {
-    if (!this.#idleFrames.spend(this.#clock.now())) throw tooMuch("too many frames that make no progress");
+  recordIdleFrame(): void {
+    if (!this.#idleFrames.spend(this.#clock.now())) throw excessiveLoadError("too many frames that make no progress");
   }
 
   /** SETTINGS came. @throws ConnectionError if there were too many */
-  settings(): void {
-    if (!this.#settings.spend(this.#clock.now())) throw tooMuch("too many SETTINGS");
+  recordSettings(): void {
+    if (!this.#settings.spend(this.#clock.now())) throw excessiveLoadError("too many SETTINGS");
   }
 
   /**
@@ -56,9 +56,9 @@ export class Patience {
    * long its way was, to find out what the connection can carry.
    * @throws ConnectionError if there were too many
    */
-  ping(hasAnswered: boolean): void {
-    if (!hasAnswered) this.idleFrame();
+  recordPing(hasResponded: boolean): void {
+    if (!hasResponded) this.recordIdleFrame();
     // The text is known to clients: it makes them ping less often (gRPC's "client-side keepalive").
-    if (!this.#pings.allows(this.#clock.now(), hasAnswered)) throw tooMuch("too_many_pings");
+    if (!this.#pings.allows(this.#clock.now(), hasResponded)) throw excessiveLoadError("too_many_pings");
   }
 }

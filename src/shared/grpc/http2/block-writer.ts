@@ -7,16 +7,16 @@ import { Flag, FRAME_HEADER_BYTES, FrameType, putFrameHeader } from "./frames.ts
 import type { Slab } from "./slab.ts";
 
 /** Octets of the table that each connection begins with (RFC 9113 §6.5.2). */
-const DEFAULT_TABLE = 4_096;
+const DEFAULT_TABLE_SIZE = 4_096;
 /** "From here on the table has 0 octets" (RFC 7541 §6.3). It cannot become smaller, so this is said once at most. */
-const NO_TABLE = 0x20;
+const ZERO_TABLE_SIZE_UPDATE = 0x20;
 
 export class BlockWriter {
   #table: "default" | "refused" | "none" = "default";
 
   /** The peer offers a table of so many octets. */
-  offered(octets: number): void {
-    if (octets < DEFAULT_TABLE && this.#table === "default") this.#table = "refused";
+  setPeerTableSize(octets: number): void {
+    if (octets < DEFAULT_TABLE_SIZE && this.#table === "default") this.#table = "refused";
   }
 
   /** Writes a HEADERS frame of a whole block, of at most `LONGEST_BLOCK` bytes. */
@@ -25,7 +25,7 @@ export class BlockWriter {
     let start = at + FRAME_HEADER_BYTES;
     if (this.#table === "refused") {
       this.#table = "none";
-      bytes[start++] = NO_TABLE;
+      bytes[start++] = ZERO_TABLE_SIZE_UPDATE;
     }
     bytes.set(block, start);
     slab.at = start + block.length;

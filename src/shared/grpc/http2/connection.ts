@@ -10,7 +10,7 @@ import type { CallPeer } from "../call.ts";
 import { type FairQueue, Flow } from "../fair-queue.ts";
 import type { Field } from "../hpack/field.ts";
 import type { ReadScheduler } from "../read-scheduler.ts";
-import { Patience } from "./abuse-limits.ts";
+import { AbuseLimits } from "./abuse-limits.ts";
 import { BdpProbe } from "./bdp-probe.ts";
 import {
   ConnectionError,
@@ -18,12 +18,12 @@ import {
   mustHaveNoStream,
   mustHaveStream,
   mustNotBeIdle,
-  paddingOf,
   protocolError,
+  readPadLength,
   windowTooLarge,
   wrongLength,
 } from "./errors.ts";
-import type { Turn } from "./flush-scheduler.ts";
+import type { FlushScheduler } from "./flush-scheduler.ts";
 import { FrameReader } from "./frame-reader.ts";
 import {
   DEFAULT_WINDOW,
@@ -32,19 +32,19 @@ import {
   FRAME_HEADER_BYTES,
   FrameType,
   frame,
-  LARGEST_WINDOW,
+  MAX_WINDOW_SIZE,
   resetStreamFrame,
   Setting,
   settingsFrame,
   uint31At,
   windowUpdateFrame,
 } from "./frames.ts";
-import { HeaderAssembly } from "./header-assembly.ts";
+import { HeaderAssembler } from "./header-assembly.ts";
 import { HeaderReader } from "./header-reader.ts";
 import { Lifetime } from "./lifetime.ts";
 import type { Limits } from "./limits.ts";
-import { flawOfTrailers, type RequestHead } from "./request-headers.ts";
-import { AnswerFraming } from "./response-framing.ts";
+import { findTrailersError, type RequestHead } from "./request-headers.ts";
+import { ResponseFraming } from "./response-framing.ts";
 import { Sender } from "./sender.ts";
 import { readSettings } from "./settings.ts";
 import type { Slab } from "./slab.ts";
@@ -60,7 +60,7 @@ const GUARANTEED_SHARE = 1 / 128;
 /** Who serves the streams. */
 export interface StreamService<Head extends RequestHead> {
   /** The header block that each answer with messages begins with. */
-  readonly answerHead: Uint8Array;
+  readonly responseHeaders: Uint8Array;
   /** What the fields of a request mean; null stands for a list above the limit. Not called for fields known already. */
   readHead(fields: readonly Field[] | null): Head;
   /** Who serves a stream that has begun. */
@@ -73,8 +73,8 @@ export interface ConnectionContext<Head extends RequestHead> {
   readonly limits: Limits;
   readonly service: StreamService<Head>;
   readonly slab: Slab;
-  readonly turn: Turn;
-  readonly fairly: FairQueue;
+  readonly flushScheduler: FlushScheduler;
+  readonly fairQueue: FairQueue;
   readonly reads: ReadScheduler;
   readonly connections: ReadonlySet<Http2Connection<Head>>;
 }
@@ -85,68 +85,68 @@ export class Http2Connection<Head extends RequestHead> {
   readonly #peer: CallPeer;
   readonly #limits: Limits;
   readonly #service: StreamService<Head>;
-  readonly #turn: Turn;
-  readonly #all: ReadonlySet<Http2Connection<Head>>;
+  readonly #flushScheduler: FlushScheduler;
+  readonly #allConnections: ReadonlySet<Http2Connection<Head>>;
   readonly #reader: FrameReader;
-  readonly #assembly: HeaderAssembly;
+  readonly #assembly: HeaderAssembler;
   readonly #headers: HeaderReader<Head>;
-  readonly #framing: AnswerFraming;
+  readonly #framing: ResponseFraming;
   readonly #sender: Sender<Stream>;
   readonly #streams = new Streams<Stream>();
-  readonly #life: Lifetime;
-  readonly #patience: Patience;
+  readonly #lifetime: Lifetime;
+  readonly #abuseLimits: AbuseLimits;
   readonly #probe: BdpProbe;
   /** What new streams' windows begin with. */
   #streamWindow = DEFAULT_WINDOW;
   /** Bytes of DATA that the client may send on the whole connection. */
   #receiveWindow = DEFAULT_WINDOW;
   /** Of requests that are not answered. */
-  #keptBytes = 0;
+  #bufferedBytes = 0;
   /** Messages that were not sent since there was room for one, as too much waited already. */
-  #withoutRoom = 0;
+  #rejectedMessages = 0;
   #isReading = false;
-  #isAwaited = false;
+  #isFlushScheduled = false;
 
   /** @param closed called once, when the connection is gone and all its streams were told */
-  constructor(connection: Connection, peer: CallPeer, context: ConnectionContext<Head>, closed: () => void) {
+  constructor(connection: Connection, peer: CallPeer, context: ConnectionContext<Head>, onClosed: () => void) {
     const { clock, limits, service } = context;
     this.#peer = peer;
     this.#limits = limits;
     this.#service = service;
-    this.#turn = context.turn;
-    this.#all = context.connections;
-    this.flow = new Flow(context.fairly, limits.answersAheadBytes);
+    this.#flushScheduler = context.flushScheduler;
+    this.#allConnections = context.connections;
+    this.flow = new Flow(context.fairQueue, limits.maxResponsesAheadBytes);
     this.#reader = new FrameReader(this);
-    this.#assembly = new HeaderAssembly(limits, this);
+    this.#assembly = new HeaderAssembler(limits, this);
     this.#headers = new HeaderReader(limits.maxHeaderListBytes, (fields) => service.readHead(fields));
-    this.#framing = new AnswerFraming(service.answerHead, (stream) => this.#sent(stream));
+    this.#framing = new ResponseFraming(service.responseHeaders, (stream) => this.#onStreamSent(stream));
     this.#sender = new Sender(connection, context.slab, this.#framing);
-    this.#patience = new Patience(clock, limits);
-    this.#probe = new BdpProbe(clock, (bytes) => this.#say(bytes));
-    this.#life = new Lifetime({
+    this.#abuseLimits = new AbuseLimits(clock, limits);
+    this.#probe = new BdpProbe(clock, (bytes) => this.#sendControl(bytes));
+    this.#lifetime = new Lifetime({
       clock,
       limits,
       streams: this.#streams,
-      say: (bytes) => this.#say(bytes),
+      sendControl: (bytes) => this.#sendControl(bytes),
       flush: () => this.flush(),
       closeStreams: () => this.#closeStreams(),
-      cut: () => connection.destroy(),
+      destroy: () => connection.destroy(),
     });
-    context.reads.read(connection, (chunk) => this.#take(chunk));
+    context.reads.read(connection, (chunk) => this.#onData(chunk));
     connection.onDrain(() => {
       this.#sender.unblock();
       if (this.#sender.hasWork) this.flush();
     });
     connection.onClose(() => {
-      this.#life.closed();
-      closed();
+      this.#lifetime.onClosed();
+      onClosed();
     });
     const settings = [
       [Setting.maxConcurrentStreams, limits.maxConcurrentStreams],
       [Setting.maxHeaderListSize, limits.maxHeaderListBytes],
     ] as const;
-    this.#say(settingsFrame(settings));
-    this.#say(windowUpdateFrame(0, CONNECTION_WINDOW - this.#receiveWindow));
+    this.#sendControl(settingsFrame(settings));
+    this.#sendControl(windowUpdateFrame(0, CONNECTION_WINDOW - this.#receiveWindow));
     this.#receiveWindow = CONNECTION_WINDOW;
   }
 
@@ -157,60 +157,60 @@ export class Http2Connection<Head extends RequestHead> {
 
   /** Lets streams that are open finish, and then the client go. */
   drain(): void {
-    this.#life.drain();
+    this.#lifetime.drain();
   }
 
   /** Reports the last accepted stream to the client, and closes. */
   endDrain(): void {
-    this.#life.endDrain();
+    this.#lifetime.endDrain();
   }
 
   /** Ends it at once. */
-  cut(): void {
-    this.#life.cut();
+  destroy(): void {
+    this.#lifetime.destroy();
   }
 
   /** Sends what may be sent now. */
   flush(): void {
-    this.#isAwaited = false;
-    if (this.#life.isOver) return;
+    this.#isFlushScheduled = false;
+    if (this.#lifetime.isClosed) return;
     this.#sender.pump();
     if (!this.#sender.hasWork) return;
-    this.#isAwaited = true;
-    this.#turn.postpone(this);
+    this.#isFlushScheduled = true;
+    this.#flushScheduler.postpone(this);
   }
 
-  #take(chunk: Uint8Array): void {
-    if (!this.#life.listens) return;
-    this.#life.heard();
+  #onData(chunk: Uint8Array): void {
+    if (!this.#lifetime.acceptsFrames) return;
+    this.#lifetime.recordActivity();
     this.#isReading = true;
     try {
       this.#reader.feed(chunk);
     } catch (error) {
-      if (error instanceof ConnectionError) this.#life.fail(error.code, error.message);
-      else this.#life.fail(ErrorCode.internalError, `internal error: ${String(error)}`);
+      if (error instanceof ConnectionError) this.#lifetime.fail(error.code, error.message);
+      else this.#lifetime.fail(ErrorCode.internalError, `internal error: ${String(error)}`);
     }
     this.#isReading = false;
     if (this.#sender.hasWork) this.flush();
   }
 
   /** Answers made while frames are read leave when all of them were; others with those of the same event. */
-  #wake(): void {
-    if (this.#isReading || this.#isAwaited) return;
-    this.#isAwaited = true;
-    this.#turn.add(this);
+  #scheduleFlush(): void {
+    if (this.#isReading || this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    this.#flushScheduler.add(this);
   }
 
   /** Queues a frame that is no answer of a stream. */
-  #say(bytes: Uint8Array): void {
-    this.#sender.control(bytes);
-    if (this.#sender.waitingControl > this.#limits.maxWaitingAnswers) this.#life.cut();
-    else this.#wake();
+  #sendControl(bytes: Uint8Array): void {
+    this.#sender.queueControl(bytes);
+    if (this.#sender.queuedControlFrames > this.#limits.maxQueuedControlFrames) this.#lifetime.destroy();
+    else this.#scheduleFlush();
   }
 
   /** What the reader calls. */
   frame(bytes: Uint8Array, at: number, length: number): void {
-    if (!this.#life.listens) return;
+    if (!this.#lifetime.acceptsFrames) return;
     const type = bytes[at + 3] ?? 0;
     const flags = bytes[at + 4] ?? 0;
     const id = uint31At(bytes, at + 5);
@@ -220,78 +220,78 @@ export class Http2Connection<Head extends RequestHead> {
     if (openStream !== 0 && (type !== FrameType.continuation || id !== openStream)) {
       throw protocolError("expected CONTINUATION for an unfinished header block");
     }
-    if (!this.#life.isGreeted && (type !== FrameType.settings || (flags & Flag.ack) !== 0)) {
+    if (!this.#lifetime.isHandshakeDone && (type !== FrameType.settings || (flags & Flag.ack) !== 0)) {
       throw protocolError("the first frame must be SETTINGS");
     }
     switch (type) {
       case FrameType.data:
-        return this.#data(bytes, from, to, flags, id);
+        return this.#onDataFrame(bytes, from, to, flags, id);
       case FrameType.headers:
         return this.#assembly.headers(bytes, from, to, flags, id);
       case FrameType.priority:
         mustHaveStream(id, "PRIORITY");
         if (length !== 5) return this.#streamError(id, ErrorCode.frameSizeError);
-        return this.#patience.idleFrame();
+        return this.#abuseLimits.recordIdleFrame();
       case FrameType.resetStream:
         mustHaveStream(id, "RST_STREAM");
         mustHaveLength(length, 4, "RST_STREAM");
-        return this.#resetByClient(id);
+        return this.#onResetStream(id);
       case FrameType.settings:
         mustHaveNoStream(id, "SETTINGS");
-        return this.#settings(bytes, from, to, flags);
+        return this.#onSettings(bytes, from, to, flags);
       case FrameType.pushPromise:
         throw protocolError("a client may not send PUSH_PROMISE");
       case FrameType.ping:
         mustHaveNoStream(id, "PING");
         mustHaveLength(length, 8, "PING");
-        return this.#ping(bytes, from, to, flags);
+        return this.#onPing(bytes, from, to, flags);
       case FrameType.goAway:
         mustHaveNoStream(id, "GOAWAY");
         if (length < 8) throw wrongLength("GOAWAY", length, "at least 8");
-        this.#patience.idleFrame();
-        return this.#life.clientLeaves();
+        this.#abuseLimits.recordIdleFrame();
+        return this.#lifetime.onClientGoAway();
       case FrameType.windowUpdate:
         mustHaveLength(length, 4, "WINDOW_UPDATE");
-        return this.#windowUpdate(id, uint31At(bytes, from));
+        return this.#onWindowUpdate(id, uint31At(bytes, from));
       case FrameType.continuation:
         return this.#assembly.continuation(bytes, from, to, flags);
       default:
         // Unknown frames are ignored (RFC 9113 §4.1).
-        return this.#patience.idleFrame();
+        return this.#abuseLimits.recordIdleFrame();
     }
   }
 
-  #data(bytes: Uint8Array, start: number, end: number, flags: number, id: number): void {
+  #onDataFrame(bytes: Uint8Array, start: number, end: number, flags: number, id: number): void {
     mustHaveStream(id, "DATA");
     const length = end - start;
     // Granted again before it can be used up: a frame is far smaller than half of the window.
     this.#receiveWindow -= length;
     if (this.#receiveWindow < CONNECTION_WINDOW / 2) {
-      this.#say(windowUpdateFrame(0, CONNECTION_WINDOW - this.#receiveWindow));
+      this.#sendControl(windowUpdateFrame(0, CONNECTION_WINDOW - this.#receiveWindow));
       this.#receiveWindow = CONNECTION_WINDOW;
     }
     const isPadded = (flags & Flag.padded) !== 0;
     const from = isPadded ? start + 1 : start;
-    const to = isPadded ? end - paddingOf(bytes, start, end) : end;
+    const to = isPadded ? end - readPadLength(bytes, start, end) : end;
     const stream = this.#streams.get(id);
     if (stream === null) {
       mustNotBeIdle(id, this.#streams.lastId, "DATA");
-      if (this.#streams.wasResetByUs(id)) return this.#patience.idleFrame();
+      if (this.#streams.wasResetByUs(id)) return this.#abuseLimits.recordIdleFrame();
       return this.#streamError(id, ErrorCode.streamClosed);
     }
     if (stream.remoteEnded) return this.#streamError(id, ErrorCode.streamClosed);
     stream.receiveWindow -= length;
     if (stream.receiveWindow < 0) return this.#streamError(id, ErrorCode.flowControlError);
     const isLast = (flags & Flag.endStream) !== 0;
-    if (stream.bodyLeft >= 0) {
-      stream.bodyLeft -= to - from;
-      if (stream.bodyLeft < 0 || (isLast && stream.bodyLeft > 0)) {
+    if (stream.remainingBodyBytes >= 0) {
+      stream.remainingBodyBytes -= to - from;
+      if (stream.remainingBodyBytes < 0 || (isLast && stream.remainingBodyBytes > 0)) {
         return this.#streamError(id, ErrorCode.protocolError);
       }
     }
     if (isLast) stream.remoteEnded = true;
     if (to > from) stream.consumer?.received(bytes, from, to);
-    else if (!isLast) this.#patience.idleFrame();
+    else if (!isLast) this.#abuseLimits.recordIdleFrame();
     if (!isLast) stream.replenish();
     else if (!stream.isClosed) stream.consumer?.ended();
   }
@@ -299,12 +299,12 @@ export class Http2Connection<Head extends RequestHead> {
   /** What the assembly calls: a whole header block. */
   headerBlock(bytes: Uint8Array, from: number, to: number, id: number, endStream: boolean): void {
     const { lastId } = this.#streams;
-    if (id <= lastId) return this.#laterBlock(bytes, from, to, id, endStream);
+    if (id <= lastId) return this.#onTrailers(bytes, from, to, id, endStream);
     if ((id & 1) === 0) throw protocolError(`a client may not open stream ${id}: client stream IDs must be odd`);
     this.#streams.lastId = id;
     // The block is read in any case: the tables of both ends must stay in step.
     const head = this.#headers.read(bytes, from, to);
-    if (!this.#life.takesStream(id)) return this.#streams.remove(id, true);
+    if (!this.#lifetime.acceptsStream(id)) return this.#streams.remove(id, true);
     if (head.malformed !== null) return this.#streamError(id, ErrorCode.protocolError);
     if (this.#streams.size >= this.#limits.maxConcurrentStreams) return this.#streamError(id, ErrorCode.refusedStream);
     if (endStream && head.contentLength > 0) return this.#streamError(id, ErrorCode.protocolError);
@@ -318,43 +318,43 @@ export class Http2Connection<Head extends RequestHead> {
   }
 
   /** A second block of a stream ends its body; there is no third. */
-  #laterBlock(bytes: Uint8Array, from: number, to: number, id: number, endStream: boolean): void {
+  #onTrailers(bytes: Uint8Array, from: number, to: number, id: number, endStream: boolean): void {
     const fields = this.#headers.fields(bytes, from, to);
     const stream = this.#streams.get(id);
     if (stream === null) {
-      if (this.#streams.wasResetByUs(id)) return this.#patience.idleFrame();
+      if (this.#streams.wasResetByUs(id)) return this.#abuseLimits.recordIdleFrame();
       const code = this.#streams.hasClosed(id) ? ErrorCode.streamClosed : ErrorCode.protocolError;
       throw new ConnectionError(code, `HEADERS for stream ${id}, which is closed`);
     }
     if (stream.remoteEnded) return this.#streamError(id, ErrorCode.streamClosed);
-    if (!endStream || stream.bodyLeft > 0 || (fields !== null && flawOfTrailers(fields) !== null)) {
+    if (!endStream || stream.remainingBodyBytes > 0 || (fields !== null && findTrailersError(fields) !== null)) {
       return this.#streamError(id, ErrorCode.protocolError);
     }
     stream.remoteEnded = true;
     stream.consumer?.ended();
   }
 
-  #resetByClient(id: number): void {
+  #onResetStream(id: number): void {
     mustNotBeIdle(id, this.#streams.lastId, "RST_STREAM");
     const stream = this.#streams.get(id);
-    if (stream === null) return this.#patience.lateReset();
+    if (stream === null) return this.#abuseLimits.recordLateReset();
     this.#close(stream, false);
     // Cancelling after a response is how Go clients end a stream, as in every KeepAliveOnce.
-    if (stream.sentMessages === 0) this.#patience.reset();
+    if (stream.sentMessages === 0) this.#abuseLimits.recordReset();
   }
 
-  #settings(bytes: Uint8Array, from: number, to: number, flags: number): void {
+  #onSettings(bytes: Uint8Array, from: number, to: number, flags: number): void {
     if ((flags & Flag.ack) !== 0) {
       mustHaveLength(to - from, 0, "the acknowledgement of SETTINGS");
-      return this.#patience.idleFrame();
+      return this.#abuseLimits.recordIdleFrame();
     }
-    this.#patience.settings();
-    this.#life.greeted();
+    this.#abuseLimits.recordSettings();
+    this.#lifetime.onSettings();
     const { table, window, maxFrame } = readSettings(bytes, from, to);
-    if (table !== null) this.#framing.blocks.offered(table);
+    if (table !== null) this.#framing.blocks.setPeerTableSize(table);
     if (maxFrame !== null) this.#sender.maxFrame = maxFrame;
     if (window !== null) this.#resizeWindows(window);
-    this.#say(frame(FrameType.settings, Flag.ack, 0, new Uint8Array(0)));
+    this.#sendControl(frame(FrameType.settings, Flag.ack, 0, new Uint8Array(0)));
   }
 
   /** Also of the streams that are open, whose windows may so become negative (RFC 9113 §6.9.2). */
@@ -364,103 +364,104 @@ export class Http2Connection<Head extends RequestHead> {
     if (difference === 0) return;
     for (const stream of this.#streams.all()) {
       stream.sendWindow += difference;
-      if (stream.sendWindow > LARGEST_WINDOW) throw windowTooLarge(`stream ${stream.id}`);
-      if (difference > 0) this.#mayGoOn(stream);
+      if (stream.sendWindow > MAX_WINDOW_SIZE) throw windowTooLarge(`stream ${stream.id}`);
+      if (difference > 0) this.#resumeSending(stream);
     }
   }
 
-  #ping(bytes: Uint8Array, from: number, to: number, flags: number): void {
+  #onPing(bytes: Uint8Array, from: number, to: number, flags: number): void {
     if ((flags & Flag.ack) !== 0) {
-      this.#patience.idleFrame();
-      return this.#life.ponged(bytes[from] ?? 0);
+      this.#abuseLimits.recordIdleFrame();
+      return this.#lifetime.onPingAck(bytes[from] ?? 0);
     }
     const payload = bytes.subarray(from, to);
-    if (!this.#probe.delays(payload, this.#sender.unreadBytes)) this.#say(frame(FrameType.ping, Flag.ack, 0, payload));
-    const { hasAnswered } = this.#sender;
-    this.#sender.hasAnswered = false;
-    this.#patience.ping(hasAnswered);
+    if (!this.#probe.delays(payload, this.#sender.queuedBytes))
+      this.#sendControl(frame(FrameType.ping, Flag.ack, 0, payload));
+    const { hasSentStreamFrames } = this.#sender;
+    this.#sender.hasSentStreamFrames = false;
+    this.#abuseLimits.recordPing(hasSentStreamFrames);
   }
 
-  #windowUpdate(id: number, increment: number): void {
+  #onWindowUpdate(id: number, increment: number): void {
     if (id === 0) {
       if (increment === 0) throw protocolError("WINDOW_UPDATE with an increment of 0");
-      if (this.#sender.window + increment > LARGEST_WINDOW) throw windowTooLarge("the connection");
-      return this.#sender.widen(increment);
+      if (this.#sender.window + increment > MAX_WINDOW_SIZE) throw windowTooLarge("the connection");
+      return this.#sender.increaseWindow(increment);
     }
     const stream = this.#streams.get(id);
     if (stream === null) return mustNotBeIdle(id, this.#streams.lastId, "WINDOW_UPDATE");
     if (increment === 0) return this.#streamError(id, ErrorCode.protocolError);
-    if (stream.sendWindow + increment > LARGEST_WINDOW) return this.#streamError(id, ErrorCode.flowControlError);
+    if (stream.sendWindow + increment > MAX_WINDOW_SIZE) return this.#streamError(id, ErrorCode.flowControlError);
     stream.sendWindow += increment;
-    this.#mayGoOn(stream);
+    this.#resumeSending(stream);
   }
 
-  #mayGoOn(stream: Stream): void {
-    if (stream.sendWindow > 0 && stream.message !== null) this.#sender.enlist(stream);
+  #resumeSending(stream: Stream): void {
+    if (stream.sendWindow > 0 && stream.message !== null) this.#sender.schedule(stream);
   }
 
   /** What streams call: there is more to send. */
   queued(stream: Stream, bytes: number): void {
-    this.#sender.unreadBytes += bytes;
-    this.#sender.enlist(stream);
-    if (bytes > 0) this.#probe.queued(bytes, this.#sender.unreadBytes);
-    this.#wake();
+    this.#sender.queuedBytes += bytes;
+    this.#sender.schedule(stream);
+    if (bytes > 0) this.#probe.queued(bytes, this.#sender.queuedBytes);
+    this.#scheduleFlush();
   }
 
-  hasRoom(bytes: number): boolean {
-    if (this.#sender.unreadBytes - this.flow.unreadBytes + bytes <= this.#limits.maxUnreadBytes) {
-      this.#withoutRoom = 0;
+  hasCapacity(bytes: number): boolean {
+    if (this.#sender.queuedBytes - this.flow.unreadBytes + bytes <= this.#limits.maxUnreadBytes) {
+      this.#rejectedMessages = 0;
       return true;
     }
     // It goes on asking, and does not read.
-    this.#withoutRoom += 1;
-    if (this.#withoutRoom > this.#limits.maxWaitingAnswers) this.#life.cut();
+    this.#rejectedMessages += 1;
+    if (this.#rejectedMessages > this.#limits.maxQueuedControlFrames) this.#lifetime.destroy();
     return false;
   }
 
-  kept(bytes: number): boolean {
-    this.#keptBytes += bytes;
+  addBufferedBytes(bytes: number): boolean {
+    this.#bufferedBytes += bytes;
     const { maxUnfinishedBytes, maxTotalUnfinishedBytes } = this.#limits;
-    if (this.#keptBytes > maxUnfinishedBytes) return false;
-    if (bytes < LARGE_REQUEST_BYTES || this.#keptBytes <= GUARANTEED_SHARE * maxTotalUnfinishedBytes) return true;
+    if (this.#bufferedBytes > maxUnfinishedBytes) return false;
+    if (bytes < LARGE_REQUEST_BYTES || this.#bufferedBytes <= GUARANTEED_SHARE * maxTotalUnfinishedBytes) return true;
     let total = 0;
-    for (const connection of this.#all) total += connection.#keptBytes;
+    for (const connection of this.#allConnections) total += connection.#bufferedBytes;
     return total <= maxTotalUnfinishedBytes;
   }
 
   grant(stream: Stream, bytes: number): void {
     stream.receiveWindow += bytes;
-    this.#say(windowUpdateFrame(stream.id, bytes));
+    this.#sendControl(windowUpdateFrame(stream.id, bytes));
   }
 
   reset(stream: Stream, code: ErrorCode): void {
-    this.#say(resetStreamFrame(stream.id, code));
+    this.#sendControl(resetStreamFrame(stream.id, code));
     this.#close(stream, true);
   }
 
   /** The last frame of a stream is out. */
-  #sent(stream: Stream): void {
-    if (stream.sentMessages > 0) this.#patience.completed();
+  #onStreamSent(stream: Stream): void {
+    if (stream.sentMessages > 0) this.#abuseLimits.recordCompletion();
     if (!stream.isClosed) this.#close(stream, !stream.remoteEnded);
   }
 
   /** The client did something wrong that concerns one stream only (RFC 9113 §5.4.2). */
   #streamError(id: number, code: ErrorCode): void {
-    this.#say(resetStreamFrame(id, code));
+    this.#sendControl(resetStreamFrame(id, code));
     const stream = this.#streams.get(id);
     if (stream === null) this.#streams.remove(id, true);
     else this.#close(stream, true);
-    this.#patience.reset();
+    this.#abuseLimits.recordReset();
   }
 
   #close(stream: Stream, isResetByUs: boolean): void {
     stream.close();
     this.#streams.remove(stream.id, isResetByUs);
-    this.#sender.unreadBytes -= stream.queuedBytes;
-    this.#keptBytes -= stream.keptBytes;
-    if (stream.answerBytes > 0) this.flow.read(stream.answerBytes);
+    this.#sender.queuedBytes -= stream.queuedBytes;
+    this.#bufferedBytes -= stream.bufferedBytes;
+    if (stream.responseBytes > 0) this.flow.releaseUnreadBytes(stream.responseBytes);
     stream.consumer?.closed();
-    if (this.#streams.size === 0) this.#life.emptied();
+    if (this.#streams.size === 0) this.#lifetime.closeIfDrained();
   }
 
   #closeStreams(): void {

@@ -1,5 +1,5 @@
 /** What a peer does wrong that concerns the whole connection, in words that go to it with the GOAWAY. */
-import { ErrorCode, LARGEST_WINDOW } from "./frames.ts";
+import { ErrorCode, MAX_WINDOW_SIZE } from "./frames.ts";
 
 /** Breaks the whole connection (RFC 9113 §5.4.1): the message goes to the peer, so that somebody can find out why. */
 export class ConnectionError extends Error {
@@ -17,20 +17,23 @@ export function protocolError(message: string): ConnectionError {
 }
 
 /** Nothing that the RFC forbids, but more of it than anybody needs. */
-export function tooMuch(message: string): ConnectionError {
+export function excessiveLoadError(message: string): ConnectionError {
   return new ConnectionError(ErrorCode.enhanceYourCalm, message);
 }
 
-export function windowTooLarge(whose: string): ConnectionError {
-  return new ConnectionError(ErrorCode.flowControlError, `the window of ${whose} grew beyond ${LARGEST_WINDOW} bytes`);
+export function windowTooLarge(subject: string): ConnectionError {
+  return new ConnectionError(
+    ErrorCode.flowControlError,
+    `the window of ${subject} grew beyond ${MAX_WINDOW_SIZE} bytes`,
+  );
 }
 
-export function wrongLength(name: string, length: number, wanted: string): ConnectionError {
-  return new ConnectionError(ErrorCode.frameSizeError, `${name} must have ${wanted} bytes of payload, not ${length}`);
+export function wrongLength(name: string, length: number, expected: string): ConnectionError {
+  return new ConnectionError(ErrorCode.frameSizeError, `${name} must have ${expected} bytes of payload, not ${length}`);
 }
 
 /** Bytes of padding at the end of a padded DATA frame. @throws ConnectionError if that cannot be */
-export function paddingOf(bytes: Uint8Array, from: number, to: number): number {
+export function readPadLength(bytes: Uint8Array, from: number, to: number): number {
   if (to === from) throw wrongLength("padded DATA", 0, "at least 1");
   const padding = bytes[from] ?? 0;
   if (padding >= to - from) throw protocolError("DATA has more padding than payload");
@@ -53,6 +56,6 @@ export function mustNotBeIdle(id: number, lastId: number, name: string): void {
 }
 
 /** @throws ConnectionError if a frame of one size has another */
-export function mustHaveLength(length: number, wanted: number, name: string): void {
-  if (length !== wanted) throw wrongLength(name, length, String(wanted));
+export function mustHaveLength(length: number, expected: number, name: string): void {
+  if (length !== expected) throw wrongLength(name, length, String(expected));
 }

@@ -1,37 +1,37 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { prefixed, requestFields } from "../testing/raw-client.ts";
-import { bytesOf, TestDoor, text } from "../testing/test-server.ts";
+import { bytesOf, TestServer, text } from "../testing/test-server.ts";
 import { DEFAULT_WINDOW, ErrorCode, FrameType, Setting } from "./frames.ts";
 
 const BIDI = requestFields("/t.T/Bidi");
 
 test("an answer waits for the stream's window, byte by byte if it must, its prefix too", () => {
-  const client = new TestDoor().connect([[Setting.initialWindowSize, 0]]);
+  const client = new TestServer().connect([[Setting.initialWindowSize, 0]]);
   client.send(client.script.call(1, "/t.T/Echo", "hello"));
-  const answer = client.answer(1);
-  assert.equal(answer.headers.length, 1, "headers need no window");
+  const response = client.response(1);
+  assert.equal(response.headers.length, 1, "headers need no window");
   for (let n = 0; n < 10; n++) {
-    assert.equal(answer.body.length, n);
-    assert.equal(answer.isEnded, false);
+    assert.equal(response.body.length, n);
+    assert.equal(response.isEnded, false);
     client.allow(1, 1);
   }
-  assert.deepEqual(answer.texts, ["hello"]);
-  assert.equal(answer.isEnded, true);
+  assert.deepEqual(response.texts, ["hello"]);
+  assert.equal(response.isEnded, true);
 });
 
 test("answers wait for the connection's window, share it in turn, and errors do not wait", () => {
-  const client = new TestDoor().connect([[Setting.initialWindowSize, 1 << 20]]);
+  const client = new TestServer().connect([[Setting.initialWindowSize, 1 << 20]]);
   const size = 100_000;
   client.send(client.script.call(1, "/t.T/Size", String(size)), client.script.call(3, "/t.T/Size", String(size)));
-  const [first, second] = [client.answer(1), client.answer(3)];
+  const [first, second] = [client.response(1), client.response(3)];
   assert.equal(first.body.length + second.body.length, DEFAULT_WINDOW);
   assert.ok(Math.abs(first.body.length - second.body.length) <= 16_384, "neither waits for the other");
   client.send(client.script.call(5, "/t.T/Fail", "no"));
-  assert.equal(client.answer(5).status, 5);
+  assert.equal(client.response(5).status, 5);
   client.allow(0, 2 * size);
   assert.deepEqual(
-    [first, second].map((answer) => [answer.messages[0]?.length, answer.status]),
+    [first, second].map((response) => [response.messages[0]?.length, response.status]),
     [
       [size, 0],
       [size, 0],
@@ -40,45 +40,45 @@ test("answers wait for the connection's window, share it in turn, and errors do 
 });
 
 test("a stream that is reset while it waits does not keep others from going on", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   const streams = [1, 3, 5, 7, 9];
   for (const id of streams) client.send(client.script.call(id, "/t.T/Size", "100000"));
   for (const id of [1, 5, 9]) client.send(client.script.reset(id));
   client.allow(0, 1 << 20);
-  for (const id of [3, 7]) assert.equal(client.answer(id).messages[0]?.length, 100_000);
-  assert.equal(server.door.calls, 0);
+  for (const id of [3, 7]) assert.equal(client.response(id).messages[0]?.length, 100_000);
+  assert.equal(server.grpcServer.calls, 0);
 });
 
 test("a changed SETTINGS_INITIAL_WINDOW_SIZE changes the windows of open streams, also below zero", () => {
-  const client = new TestDoor().connect([[Setting.initialWindowSize, 1_000]]);
+  const client = new TestServer().connect([[Setting.initialWindowSize, 1_000]]);
   client.send(client.script.call(1, "/t.T/Size", "5000"));
-  const { body } = client.answer(1);
+  const { body } = client.response(1);
   assert.equal(body.length, 1_000);
   client.set(Setting.initialWindowSize, 100);
   // The window is now -900.
   client.allow(1, 900);
-  assert.equal(client.answer(1).body.length, 1_000);
+  assert.equal(client.response(1).body.length, 1_000);
   client.allow(1, 1);
-  assert.equal(client.answer(1).body.length, 1_001);
+  assert.equal(client.response(1).body.length, 1_001);
   client.set(Setting.initialWindowSize, 10_000);
-  assert.equal(client.answer(1).messages[0]?.length, 5_000);
+  assert.equal(client.response(1).messages[0]?.length, 5_000);
   assert.equal(client.count(FrameType.settings), 4, "ours, and three acknowledgements");
 });
 
 test("frames are as large as the client takes, and no larger", () => {
-  const client = new TestDoor().connect([
+  const client = new TestServer().connect([
     [Setting.initialWindowSize, 1 << 20],
     [Setting.maxFrameSize, 20_000],
   ]);
   client.allow(0, 1 << 20);
   client.send(client.script.call(1, "/t.T/Size", "300000"));
-  assert.equal(client.answer(1).messages[0]?.length, 300_000);
+  assert.equal(client.response(1).messages[0]?.length, 300_000);
   assert.ok(client.frames.some(({ payload }) => payload.length > 16_384 || payload.length < 20_000));
 });
 
 test("a large request is granted what it needs at once, and small ones now and then", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   const message = new Uint8Array(1 << 20).fill(0x61);
   const bytes = prefixed(message);
@@ -100,12 +100,12 @@ test("a large request is granted what it needs at once, and small ones now and t
 });
 
 test("the connection's window is granted again as bytes come, those of streams that are gone among them", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   const before = client.granted(0);
   client.send(client.script.headers(1, BIDI));
   server.bidis[0]?.call.end();
-  server.clock.turn();
+  server.clock.runImmediates();
   const data = client.script.data(1, new Uint8Array(16_000), false, 100);
   const frames = 300;
   for (let n = 0; n < frames; n++) client.send(data);
@@ -114,20 +114,20 @@ test("the connection's window is granted again as bytes come, those of streams t
 });
 
 test("a call whose time is over ends, though the connection's window has no room for its answer", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   client.send(client.script.call(1, "/t.T/Size", "100000"));
   client.send(client.script.call(3, "/t.T/Hold", "", [["grpc-timeout", "100m"]]));
-  server.held[0]?.answer(null, new Uint8Array(10));
-  server.clock.turn();
-  assert.equal(client.answer(3).status, null);
+  server.held[0]?.respond(null, new Uint8Array(10));
+  server.clock.runImmediates();
+  assert.equal(client.response(3).status, null);
   server.clock.advance(100);
-  assert.equal(client.answer(3).status, 4);
-  assert.equal(server.door.calls, 1);
+  assert.equal(client.response(3).status, 4);
+  assert.equal(server.grpcServer.calls, 1);
 });
 
 test("a call that is paused is granted nothing, and goes on when it is resumed", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   client.send(client.script.headers(1, BIDI));
   const bidi = server.bidis[0];
@@ -138,7 +138,7 @@ test("a call that is paused is granted nothing, and goes on when it is resumed",
   assert.equal(client.granted(1), 0);
   assert.equal(bidi.messages.length, 6, "those that were allowed still come");
   bidi.call.resume();
-  server.clock.turn();
+  server.clock.runImmediates();
   assert.equal(client.granted(1), 60_000);
   client.send(client.script.data(1, chunk));
   assert.equal(bidi.messages.length, 7);
@@ -147,29 +147,29 @@ test("a call that is paused is granted nothing, and goes on when it is resumed",
 });
 
 test("a client that sends more than it was allowed is stopped", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   client.send(client.script.headers(1, BIDI));
   server.bidis[0]?.call.pause();
   for (let n = 0; n < 5; n++) client.send(client.script.data(1, new Uint8Array(16_384)));
-  assert.equal(client.answer(1).reset, ErrorCode.flowControlError);
-  assert.equal(server.over, 1);
+  assert.equal(client.response(1).reset, ErrorCode.flowControlError);
+  assert.equal(server.cancellations, 1);
 });
 
 test("padding counts as if it were data", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   client.send(client.script.headers(1, BIDI));
   server.bidis[0]?.call.pause();
   const frames = Math.floor(DEFAULT_WINDOW / 257);
   for (let n = 0; n < frames; n++) client.send(client.script.data(1, Uint8Array.of(0), false, 255));
-  assert.equal(client.answer(1).reset, null);
+  assert.equal(client.response(1).reset, null);
   client.send(client.script.data(1, Uint8Array.of(0), false, 255));
-  assert.equal(client.answer(1).reset, ErrorCode.flowControlError);
+  assert.equal(client.response(1).reset, ErrorCode.flowControlError);
 });
 
 test("a service is told when enough waits, and when there is room again", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Stream", ""));
   const call = server.streams[0]?.call;
@@ -183,7 +183,7 @@ test("a service is told when enough waits, and when there is room again", () => 
   while (call.write(message)) written += 1;
   assert.equal(written, 11, "about a mebibyte");
   assert.equal(call.writable, false);
-  server.clock.turn();
+  server.clock.runImmediates();
   assert.equal(drains, 0);
   client.allow(1, 500_000);
   client.allow(0, 500_000);
@@ -196,27 +196,27 @@ test("a service is told when enough waits, and when there is room again", () => 
   call.end();
   client.allow(1, 1 << 20);
   client.allow(0, 1 << 20);
-  assert.equal(client.answer(1).messages.length, 12);
-  assert.equal(text(client.answer(1).messages.at(-1) ?? new Uint8Array(0)), "last");
-  assert.equal(client.answer(1).status, 0);
+  assert.equal(client.response(1).messages.length, 12);
+  assert.equal(text(client.response(1).messages.at(-1) ?? new Uint8Array(0)), "last");
+  assert.equal(client.response(1).status, 0);
 });
 
 test("thousands of messages that wait leave in their order", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect([[Setting.initialWindowSize, 0]]);
   client.send(client.script.call(1, "/t.T/Stream", ""));
   const sent = Array.from({ length: 5_000 }, (_, n) => String(n));
   for (const message of sent) server.streams[0]?.call.write(bytesOf(message));
-  server.clock.turn();
+  server.clock.runImmediates();
   for (let n = 0; n < 6; n++) {
     client.allow(1, 10_000);
-    server.clock.turn();
+    server.clock.runImmediates();
   }
-  assert.deepEqual(client.answer(1).texts, sent);
+  assert.deepEqual(client.response(1).texts, sent);
 });
 
 test("nothing more is written while the system has not taken what was, and nothing written is changed", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   const others = server.connect();
   client.wire.isStalled = true;
@@ -228,36 +228,36 @@ test("nothing more is written while the system has not taken what was, and nothi
   }
   assert.equal(client.wire.writes, writes);
   client.wire.release();
-  assert.deepEqual(client.answer(1).texts, ["first"]);
-  for (let n = 0; n < 50; n++) assert.deepEqual(client.answer(3 + 2 * n).texts, [`answer ${n}`]);
+  assert.deepEqual(client.response(1).texts, ["first"]);
+  for (let n = 0; n < 50; n++) assert.deepEqual(client.response(3 + 2 * n).texts, [`answer ${n}`]);
 });
 
 test("many clients that do not read cost others nothing, and get in the end what was written", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const slow = Array.from({ length: 400 }, () => server.connect());
   const quick = server.connect();
   slow.forEach((client, n) => {
     client.wire.isStalled = true;
     client.send(client.script.call(1, "/t.T/Echo", `${n} `.repeat(200)));
     quick.send(quick.script.call(1 + 2 * n, "/t.T/Echo", `quick ${n}`));
-    assert.deepEqual(quick.answer(1 + 2 * n).texts, [`quick ${n}`]);
+    assert.deepEqual(quick.response(1 + 2 * n).texts, [`quick ${n}`]);
   });
   slow.forEach((client, n) => {
     client.wire.release();
-    assert.deepEqual(client.answer(1).texts, [`${n} `.repeat(200)]);
+    assert.deepEqual(client.response(1).texts, [`${n} `.repeat(200)]);
   });
 });
 
 test("all answers of a turn leave in one write", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   for (let n = 0; n < 100; n++) client.send(client.script.call(1 + 2 * n, "/t.T/Hold", String(n)));
   const { writes } = client.wire;
-  for (const { answer, request } of server.held) answer(null, bytesOf(request));
+  for (const { respond, request } of server.held) respond(null, bytesOf(request));
   assert.equal(client.wire.writes, writes);
-  server.clock.turn();
+  server.clock.runImmediates();
   assert.equal(client.wire.writes, writes + 1);
-  for (let n = 0; n < 100; n++) assert.deepEqual(client.answer(1 + 2 * n).texts, [String(n)]);
+  for (let n = 0; n < 100; n++) assert.deepEqual(client.response(1 + 2 * n).texts, [String(n)]);
   client.send(...Array.from({ length: 100 }, (_, n) => client.script.call(201 + 2 * n, "/t.T/Echo", "x")));
   assert.equal(client.wire.writes, writes + 2);
 });

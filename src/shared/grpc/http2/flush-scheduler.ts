@@ -12,7 +12,7 @@ export interface Flushable {
  * there already (a batch was applied), where the end is that of the next turn, behind a poll and whatever it brings. Of a
  * lone client's puts that was one part in fifteen.
  */
-export class Turn {
+export class FlushScheduler {
   readonly #clock: Clock;
   #waiting: Flushable[] = [];
 
@@ -21,18 +21,18 @@ export class Turn {
   }
 
   /** Whoever is added twice is flushed twice. */
-  add(one: Flushable): void {
-    if (this.#waiting.push(one) === 1) this.#clock.afterEvent(this.#end);
+  add(target: Flushable): void {
+    if (this.#waiting.push(target) === 1) this.#clock.afterEvent(this.#flushAll);
   }
 
   /** For who has just been flushed and has more: others' events come first. */
-  postpone(one: Flushable): void {
-    this.#clock.soon(() => one.flush());
+  postpone(target: Flushable): void {
+    this.#clock.soon(() => target.flush());
   }
 
-  readonly #end = (): void => {
+  readonly #flushAll = (): void => {
     const waiting = this.#waiting;
     this.#waiting = [];
-    for (const one of waiting) one.flush();
+    for (const target of waiting) target.flush();
   };
 }

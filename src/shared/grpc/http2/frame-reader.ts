@@ -20,10 +20,10 @@ export class FrameReader {
   readonly #handler: FrameHandler;
   readonly #preface: string;
   /** Bytes of the preface that have come. */
-  #greeting = 0;
+  #prefaceBytes = 0;
   /** A frame, or the header of one, that has not come whole; the first `#have` bytes are there. */
   #partial: Uint8Array | null = null;
-  #have = 0;
+  #partialBytes = 0;
 
   /** @param preface what comes before the first frame: a client sends PREFACE, a server nothing */
   constructor(handler: FrameHandler, preface: string = PREFACE) {
@@ -34,8 +34,8 @@ export class FrameReader {
   /** @throws ConnectionError for what is no preface or a frame that is too large; and what the handler throws */
   feed(chunk: Uint8Array): void {
     const end = chunk.length;
-    let at = this.#greeting < this.#preface.length ? this.#greet(chunk) : 0;
-    if (this.#partial !== null) at = this.#complete(this.#partial, chunk, at);
+    let at = this.#prefaceBytes < this.#preface.length ? this.#readPreface(chunk) : 0;
+    if (this.#partial !== null) at = this.#continuePartial(this.#partial, chunk, at);
     while (end - at >= FRAME_HEADER_BYTES) {
       const length = lengthAt(chunk, at);
       checkLength(length);
@@ -44,34 +44,34 @@ export class FrameReader {
       this.#handler.frame(chunk, at, length);
       at = next;
     }
-    if (at < end) this.#keep(chunk, at);
+    if (at < end) this.#startPartial(chunk, at);
   }
 
-  #greet(chunk: Uint8Array): number {
+  #readPreface(chunk: Uint8Array): number {
     let at = 0;
-    while (at < chunk.length && this.#greeting < this.#preface.length) {
-      if (chunk[at] !== this.#preface.charCodeAt(this.#greeting)) {
+    while (at < chunk.length && this.#prefaceBytes < this.#preface.length) {
+      if (chunk[at] !== this.#preface.charCodeAt(this.#prefaceBytes)) {
         throw new ConnectionError(ErrorCode.protocolError, "invalid HTTP/2 connection preface");
       }
       at += 1;
-      this.#greeting += 1;
+      this.#prefaceBytes += 1;
     }
     return at;
   }
 
-  #keep(chunk: Uint8Array, from: number): void {
-    const have = chunk.length - from;
-    const need = have < FRAME_HEADER_BYTES ? FRAME_HEADER_BYTES : FRAME_HEADER_BYTES + lengthAt(chunk, from);
-    const partial = allocate(need);
+  #startPartial(chunk: Uint8Array, from: number): void {
+    const available = chunk.length - from;
+    const size = available < FRAME_HEADER_BYTES ? FRAME_HEADER_BYTES : FRAME_HEADER_BYTES + lengthAt(chunk, from);
+    const partial = allocate(size);
     partial.set(chunk.subarray(from));
     this.#partial = partial;
-    this.#have = have;
+    this.#partialBytes = available;
   }
 
   /** Adds to the frame that has not come whole. Returns where the next one begins. */
-  #complete(partial: Uint8Array, chunk: Uint8Array, from: number): number {
+  #continuePartial(partial: Uint8Array, chunk: Uint8Array, from: number): number {
     let at = this.#fill(partial, chunk, from);
-    if (this.#have < partial.length) return at;
+    if (this.#partialBytes < partial.length) return at;
     if (partial.length === FRAME_HEADER_BYTES) {
       const length = lengthAt(partial, 0);
       checkLength(length);
@@ -79,7 +79,7 @@ export class FrameReader {
       whole.set(partial);
       this.#partial = whole;
       at = this.#fill(whole, chunk, at);
-      if (this.#have < whole.length) return at;
+      if (this.#partialBytes < whole.length) return at;
       partial = whole;
     }
     this.#partial = null;
@@ -88,9 +88,9 @@ export class FrameReader {
   }
 
   #fill(partial: Uint8Array, chunk: Uint8Array, from: number): number {
-    const to = Math.min(chunk.length, from + partial.length - this.#have);
-    partial.set(chunk.subarray(from, to), this.#have);
-    this.#have += to - from;
+    const to = Math.min(chunk.length, from + partial.length - this.#partialBytes);
+    partial.set(chunk.subarray(from, to), this.#partialBytes);
+    this.#partialBytes += to - from;
     return to;
   }
 }

@@ -71,9 +71,9 @@ export const Setting = {
 /** What holds until somebody says otherwise (RFC 9113 §6.5.2). */
 export const DEFAULT_WINDOW = 65_535;
 export const DEFAULT_MAX_FRAME = 16_384;
-export const LARGEST_FRAME: number = 2 ** 24 - 1;
-export const LARGEST_WINDOW: number = 2 ** 31 - 1;
-export const LARGEST_STREAM_ID: number = 2 ** 31 - 1;
+export const MAX_FRAME_SIZE: number = 2 ** 24 - 1;
+export const MAX_WINDOW_SIZE: number = 2 ** 31 - 1;
+export const MAX_STREAM_ID: number = 2 ** 31 - 1;
 
 export function uint32At(bytes: Uint8Array, at: number): number {
   const high = (bytes[at] ?? 0) * 0x1000000;

@@ -2,7 +2,7 @@
  * Header blocks out of HEADERS and the CONTINUATION frames behind it (RFC 9113 §6.2, §6.10). A block that stands in one
  * frame, as all of decent peers do, is not copied.
  */
-import { mustHaveStream, protocolError, tooMuch, wrongLength } from "./errors.ts";
+import { excessiveLoadError, mustHaveStream, protocolError, wrongLength } from "./errors.ts";
 import { Flag } from "./frames.ts";
 import type { Limits } from "./limits.ts";
 
@@ -25,7 +25,7 @@ interface OpenBlock {
 /** A weight and the stream that it depends on, which nobody looks at any more (RFC 9113 §5.3). */
 const PRIORITY_BYTES = 5;
 
-export class HeaderAssembly {
+export class HeaderAssembler {
   readonly #limits: BlockLimits;
   readonly #handler: HeaderBlockHandler;
   #open: OpenBlock | null = null;
@@ -60,10 +60,11 @@ export class HeaderAssembly {
     const { maxContinuations, maxHeaderListBytes } = this.#limits;
     block.continuations += 1;
     if (block.continuations > maxContinuations) {
-      throw tooMuch(`a header block in more than ${maxContinuations} CONTINUATION frames`);
+      throw excessiveLoadError(`a header block in more than ${maxContinuations} CONTINUATION frames`);
     }
     const length = block.bytes.length + to - from;
-    if (length > maxHeaderListBytes) throw tooMuch(`a header block of more than ${maxHeaderListBytes} bytes`);
+    if (length > maxHeaderListBytes)
+      throw excessiveLoadError(`a header block of more than ${maxHeaderListBytes} bytes`);
     const joined = new Uint8Array(length);
     joined.set(block.bytes);
     joined.set(bytes.subarray(from, to), block.bytes.length);

@@ -11,7 +11,7 @@
  * the system throw away what we said.
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
-import { ErrorCode, Flag, FrameType, frame, goAwayFrame, LARGEST_STREAM_ID } from "./frames.ts";
+import { ErrorCode, Flag, FrameType, frame, goAwayFrame, MAX_STREAM_ID } from "./frames.ts";
 import type { Limits } from "./limits.ts";
 import type { Stream } from "./stream.ts";
 import type { Streams } from "./streams.ts";
@@ -21,13 +21,13 @@ export interface LifetimeOptions {
   readonly limits: Limits;
   readonly streams: Streams<Stream>;
   /** Queues a frame. */
-  readonly say: (bytes: Uint8Array) => void;
+  readonly sendControl: (bytes: Uint8Array) => void;
   /** Writes the queued frames now. */
   readonly flush: () => void;
   /** Tells all streams that they are over. */
   readonly closeStreams: () => void;
   /** Closes the connection at once. */
-  readonly cut: () => void;
+  readonly destroy: () => void;
 }
 
 /** The first byte of our pings. */
@@ -38,139 +38,139 @@ export class Lifetime {
   readonly #options: LifetimeOptions;
   #state: "greeting" | "open" | "draining" | "lingering" | "closed" = "greeting";
   /** Later streams are not looked at. */
-  #lastStream = LARGEST_STREAM_ID;
-  #clientIsLeaving = false;
-  #lastHeardAt: number;
+  #lastStream = MAX_STREAM_ID;
+  #hasClientGoAway = false;
+  #lastReceivedAt: number;
   #pingedAt = Number.NEGATIVE_INFINITY;
   #timer: Scheduled;
 
   constructor(options: LifetimeOptions) {
     this.#options = options;
-    this.#lastHeardAt = options.clock.now();
-    this.#timer = options.clock.after(options.limits.handshakeMs, () => this.cut());
+    this.#lastReceivedAt = options.clock.now();
+    this.#timer = options.clock.after(options.limits.handshakeMs, () => this.destroy());
   }
 
   /** What the client sends still counts. */
-  get listens(): boolean {
+  get acceptsFrames(): boolean {
     return this.#state !== "lingering" && this.#state !== "closed";
   }
 
-  get isOver(): boolean {
+  get isClosed(): boolean {
     return this.#state === "closed";
   }
 
-  get isGreeted(): boolean {
+  get isHandshakeDone(): boolean {
     return this.#state !== "greeting";
   }
 
-  takesStream(id: number): boolean {
+  acceptsStream(id: number): boolean {
     return id <= this.#lastStream;
   }
 
   /** The client's SETTINGS came. */
-  greeted(): void {
+  onSettings(): void {
     if (this.#state !== "greeting") return;
     this.#state = "open";
     this.#timer.cancel();
-    this.#watch(this.#options.limits.keepaliveIntervalMs);
+    this.#startKeepaliveTimer(this.#options.limits.keepaliveIntervalMs);
   }
 
   /** Something came. */
-  heard(): void {
-    this.#lastHeardAt = this.#options.clock.now();
+  recordActivity(): void {
+    this.#lastReceivedAt = this.#options.clock.now();
   }
 
   drain(): void {
     if (this.#state === "greeting") return this.endDrain();
     if (this.#state !== "open") return;
     this.#state = "draining";
-    this.#options.say(goAwayFrame(LARGEST_STREAM_ID, ErrorCode.noError, ""));
-    this.#options.say(ping(DRAIN_PING));
+    this.#options.sendControl(goAwayFrame(MAX_STREAM_ID, ErrorCode.noError, ""));
+    this.#options.sendControl(pingFrame(DRAIN_PING));
   }
 
   /** Closes without waiting for the client. The final GOAWAY tells it that its later requests are safe to repeat. */
   endDrain(): void {
-    if (this.listens && this.#lastStream === LARGEST_STREAM_ID) this.#sayGoodbye();
+    if (this.acceptsFrames && this.#lastStream === MAX_STREAM_ID) this.#sendFinalGoAway();
     this.#options.flush();
-    this.cut();
+    this.destroy();
   }
 
   /** A ping of ours came back. */
-  ponged(first: number): void {
-    if (first !== DRAIN_PING || this.#state !== "draining" || this.#lastStream !== LARGEST_STREAM_ID) return;
-    this.#sayGoodbye();
-    this.emptied();
+  onPingAck(pingType: number): void {
+    if (pingType !== DRAIN_PING || this.#state !== "draining" || this.#lastStream !== MAX_STREAM_ID) return;
+    this.#sendFinalGoAway();
+    this.closeIfDrained();
   }
 
   /** The client's GOAWAY: it opens no more streams. */
-  clientLeaves(): void {
-    this.#clientIsLeaving = true;
-    this.emptied();
+  onClientGoAway(): void {
+    this.#hasClientGoAway = true;
+    this.closeIfDrained();
   }
 
   /** The last stream is over, perhaps. */
-  emptied(): void {
-    if (this.#options.streams.size > 0 || !this.listens) return;
-    if (this.#state === "draining" && this.#lastStream !== LARGEST_STREAM_ID) return this.#linger();
-    if (!this.#clientIsLeaving) return;
-    this.#sayGoodbye();
+  closeIfDrained(): void {
+    if (this.#options.streams.size > 0 || !this.acceptsFrames) return;
+    if (this.#state === "draining" && this.#lastStream !== MAX_STREAM_ID) return this.#linger();
+    if (!this.#hasClientGoAway) return;
+    this.#sendFinalGoAway();
     this.#linger();
   }
 
   /** An error of the connection: says so, and ends it. */
   fail(code: ErrorCode, text: string): void {
-    if (!this.listens) return;
-    this.#options.say(goAwayFrame(this.#options.streams.lastId, code, text));
+    if (!this.acceptsFrames) return;
+    this.#options.sendControl(goAwayFrame(this.#options.streams.lastId, code, text));
     this.#linger();
     this.#options.closeStreams();
   }
 
-  cut(): void {
+  destroy(): void {
     if (this.#state === "closed") return;
-    this.closed();
-    this.#options.cut();
+    this.onClosed();
+    this.#options.destroy();
   }
 
   /** The connection is gone. */
-  closed(): void {
+  onClosed(): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
     this.#timer.cancel();
     this.#options.closeStreams();
   }
 
-  #sayGoodbye(): void {
+  #sendFinalGoAway(): void {
     this.#lastStream = this.#options.streams.lastId;
-    this.#options.say(goAwayFrame(this.#lastStream, ErrorCode.noError, ""));
+    this.#options.sendControl(goAwayFrame(this.#lastStream, ErrorCode.noError, ""));
   }
 
   #linger(): void {
     this.#state = "lingering";
     this.#timer.cancel();
-    this.#timer = this.#options.clock.after(this.#options.limits.lingerMs, () => this.cut());
+    this.#timer = this.#options.clock.after(this.#options.limits.lingerMs, () => this.destroy());
   }
 
-  #watch(delayMs: number): void {
-    this.#timer = this.#options.clock.after(delayMs, () => this.#check());
+  #startKeepaliveTimer(delayMs: number): void {
+    this.#timer = this.#options.clock.after(delayMs, () => this.#checkKeepalive());
   }
 
   /** Pings a client that has said nothing for long, and cuts one that does not answer. */
-  #check(): void {
+  #checkKeepalive(): void {
     const { clock, limits } = this.#options;
     const now = clock.now();
-    const silentMs = now - this.#lastHeardAt;
+    const silentMs = now - this.#lastReceivedAt;
     if (silentMs < limits.keepaliveIntervalMs) {
-      this.#watch(limits.keepaliveIntervalMs - silentMs);
-    } else if (this.#pingedAt > this.#lastHeardAt) {
-      this.cut();
+      this.#startKeepaliveTimer(limits.keepaliveIntervalMs - silentMs);
+    } else if (this.#pingedAt > this.#lastReceivedAt) {
+      this.destroy();
     } else {
       this.#pingedAt = now;
-      this.#options.say(ping(KEEPALIVE_PING));
-      this.#watch(limits.keepaliveTimeoutMs);
+      this.#options.sendControl(pingFrame(KEEPALIVE_PING));
+      this.#startKeepaliveTimer(limits.keepaliveTimeoutMs);
     }
   }
 }
 
-function ping(first: number): Uint8Array {
-  return frame(FrameType.ping, Flag.none, 0, Uint8Array.of(first, 0, 0, 0, 0, 0, 0, 0));
+function pingFrame(pingType: number): Uint8Array {
+  return frame(FrameType.ping, Flag.none, 0, Uint8Array.of(pingType, 0, 0, 0, 0, 0, 0, 0));
 }

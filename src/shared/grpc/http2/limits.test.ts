@@ -1,27 +1,27 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type HandClient, type Pairs, prefixed, requestFields } from "../testing/raw-client.ts";
-import { bytesOf, TestDoor } from "../testing/test-server.ts";
+import { type Pairs, prefixed, type RawClient, requestFields } from "../testing/raw-client.ts";
+import { bytesOf, TestServer } from "../testing/test-server.ts";
 import { ErrorCode, FrameType, frame, Setting, settingsFrame } from "./frames.ts";
 
 const HOLD = requestFields("/t.T/Hold");
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 const PING = frame(FrameType.ping, 0, 0, new Uint8Array(8));
 
 /** Sends until the server has had enough; returns how often. */
-function sendUntilGoodbye(client: HandClient, make: (n: number) => Uint8Array, most = 1_000): number {
+function sendUntilGoAway(client: RawClient, make: (n: number) => Uint8Array, maxFrames = 1_000): number {
   let n = 0;
-  while (client.goodbyes.length === 0 && n < most) client.send(make(n++));
+  while (client.goAways.length === 0 && n < maxFrames) client.send(make(n++));
   return n;
 }
 
-function assertCalm(client: HandClient, text: RegExp): void {
-  assert.equal(client.goodbyes[0]?.code, ErrorCode.enhanceYourCalm);
-  assert.match(client.goodbyes[0]?.text ?? "", text);
+function assertEnhanceYourCalm(client: RawClient, text: RegExp): void {
+  assert.equal(client.goAways[0]?.code, ErrorCode.enhanceYourCalm);
+  assert.match(client.goAways[0]?.text ?? "", text);
 }
 
 test("clients are told of the limits that they can keep", () => {
-  const client = new TestDoor({ maxConcurrentStreams: 7, maxHeaderListBytes: 9_000 }).connect();
+  const client = new TestServer({ maxConcurrentStreams: 7, maxHeaderListBytes: 9_000 }).connect();
   assert.deepEqual(
     client.frames[0]?.payload,
     settingsFrame([
@@ -32,60 +32,60 @@ test("clients are told of the limits that they can keep", () => {
 });
 
 test("streams above the limit are refused, and may be tried again", () => {
-  const server = new TestDoor({ maxConcurrentStreams: 2 });
+  const server = new TestServer({ maxConcurrentStreams: 2 });
   const client = server.connect();
   for (const id of [1, 3, 5]) client.send(client.script.call(id, "/t.T/Hold", ""));
-  assert.equal(client.answer(5).reset, ErrorCode.refusedStream);
+  assert.equal(client.response(5).reset, ErrorCode.refusedStream);
   assert.equal(server.held.length, 2);
-  server.held[0]?.answer(null, NOTHING);
-  server.clock.turn();
+  server.held[0]?.respond(null, EMPTY);
+  server.clock.runImmediates();
   client.send(client.script.call(7, "/t.T/Echo", "x"));
-  assert.deepEqual(client.answer(7).texts, ["x"]);
+  assert.deepEqual(client.response(7).texts, ["x"]);
 });
 
 test("a header block in many CONTINUATION frames ends the connection, whether they have content or not", () => {
-  for (const content of [NOTHING, Uint8Array.of(0x83)]) {
-    const client = new TestDoor({ maxContinuations: 10 }).connect();
-    client.send(frame(FrameType.headers, 0, 1, NOTHING));
+  for (const content of [EMPTY, Uint8Array.of(0x83)]) {
+    const client = new TestServer({ maxContinuations: 10 }).connect();
+    client.send(frame(FrameType.headers, 0, 1, EMPTY));
     assert.equal(
-      sendUntilGoodbye(client, () => frame(FrameType.continuation, 0, 1, content)),
+      sendUntilGoAway(client, () => frame(FrameType.continuation, 0, 1, content)),
       11,
     );
-    assertCalm(client, /more than 10 CONTINUATION frames/);
+    assertEnhanceYourCalm(client, /more than 10 CONTINUATION frames/);
   }
 });
 
 test("a header block that is too long ends the connection before it is read", () => {
-  const client = new TestDoor({ maxHeaderListBytes: 50_000 }).connect();
-  client.send(frame(FrameType.headers, 0, 1, NOTHING));
+  const client = new TestServer({ maxHeaderListBytes: 50_000 }).connect();
+  client.send(frame(FrameType.headers, 0, 1, EMPTY));
   assert.equal(
-    sendUntilGoodbye(client, () => frame(FrameType.continuation, 0, 1, new Uint8Array(16_000))),
+    sendUntilGoAway(client, () => frame(FrameType.continuation, 0, 1, new Uint8Array(16_000))),
     4,
   );
-  assertCalm(client, /more than 50000 bytes/);
+  assertEnhanceYourCalm(client, /more than 50000 bytes/);
 });
 
 test("a list of fields that is too long is answered 431, also one that was short on the wire", () => {
-  const client = new TestDoor({ maxHeaderListBytes: 5_000 }).connect();
+  const client = new TestServer({ maxHeaderListBytes: 5_000 }).connect();
   const large: Pairs = [["x", "y".repeat(2_000)]];
   client.send(client.script.headers(1, requestFields("/t.T/Echo", large)), client.script.data(1, prefixed("x"), true));
-  assert.deepEqual(client.answer(1).texts, ["x"]);
+  assert.deepEqual(client.response(1).texts, ["x"]);
   client.send(client.script.headers(3, requestFields("/t.T/Echo", [...large, ...large, ...large])));
-  assert.equal(client.answer(3).headers[0]?.get(":status"), "431");
-  assert.equal(client.answer(3).status, 8);
-  assert.match(client.answer(3).message, /more than 5000 bytes of metadata/);
+  assert.equal(client.response(3).headers[0]?.get(":status"), "431");
+  assert.equal(client.response(3).status, 8);
+  assert.match(client.response(3).message, /more than 5000 bytes of metadata/);
   client.send(client.script.call(5, "/t.T/Echo", "z"));
-  assert.deepEqual(client.answer(5).texts, ["z"], "the tables are still in step");
+  assert.deepEqual(client.response(5).texts, ["z"], "the tables are still in step");
 });
 
 test("a client that opens streams and resets them may do so only so often", () => {
   const resets = { burst: 20, perSecond: 10 };
   for (const end of [
-    (client: HandClient, id: number) => client.script.reset(id),
+    (client: RawClient, id: number) => client.script.reset(id),
     // Makes the server reset the stream.
-    (_client: HandClient, id: number) => frame(FrameType.windowUpdate, 0, id, new Uint8Array(4)),
+    (_client: RawClient, id: number) => frame(FrameType.windowUpdate, 0, id, new Uint8Array(4)),
   ]) {
-    const server = new TestDoor({ resets });
+    const server = new TestServer({ resets });
     const client = server.connect();
     let id = 1;
     const openAndReset = (): Uint8Array => {
@@ -94,16 +94,16 @@ test("a client that opens streams and resets them may do so only so often", () =
       return end(client, id - 2);
     };
     for (let n = 0; n < 20; n++) client.send(openAndReset());
-    assert.equal(client.goodbyes.length, 0);
+    assert.equal(client.goAways.length, 0);
     server.clock.advance(1_000);
-    assert.equal(sendUntilGoodbye(client, openAndReset), 11);
-    assertCalm(client, /too many streams were reset/);
-    assert.equal(server.door.calls, 0);
+    assert.equal(sendUntilGoAway(client, openAndReset), 11);
+    assertEnhanceYourCalm(client, /too many streams were reset/);
+    assert.equal(server.grpcServer.calls, 0);
   }
 });
 
 test("a client may give up thousands of calls a second", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   let id = 1;
   for (let second = 0; second < 8; second++) {
@@ -114,60 +114,60 @@ test("a client may give up thousands of calls a second", () => {
       client.send(client.script.reset(id + 2));
     }
     server.clock.advance(1_000);
-    assert.deepEqual(client.goodbyes, [], `in second ${second}`);
+    assert.deepEqual(client.goAways, [], `in second ${second}`);
   }
 });
 
 test("requests that are malformed or too many count as resets, too", () => {
-  const client = new TestDoor({ resets: { burst: 5, perSecond: 0 }, maxConcurrentStreams: 0 }).connect();
-  const sent = sendUntilGoodbye(client, (n) => client.script.headers(1 + 2 * n, n % 2 === 0 ? HOLD : [["x", "y"]]));
+  const client = new TestServer({ resets: { burst: 5, perSecond: 0 }, maxConcurrentStreams: 0 }).connect();
+  const sent = sendUntilGoAway(client, (n) => client.script.headers(1 + 2 * n, n % 2 === 0 ? HOLD : [["x", "y"]]));
   assert.equal(sent, 6);
-  assertCalm(client, /too many streams were reset/);
+  assertEnhanceYourCalm(client, /too many streams were reset/);
 });
 
 test("frames that bring nothing on may come only so often", () => {
   const idleFrames = { burst: 50, perSecond: 10 };
   for (const [name, bytes] of [
     ["GOAWAY", frame(FrameType.goAway, 0, 0, new Uint8Array(8))],
-    ["acknowledgements of SETTINGS", frame(FrameType.settings, 1, 0, NOTHING)],
+    ["acknowledgements of SETTINGS", frame(FrameType.settings, 1, 0, EMPTY)],
     ["answers to PING", frame(FrameType.ping, 1, 0, new Uint8Array(8))],
     ["PRIORITY", frame(FrameType.priority, 0, 1, new Uint8Array(5))],
-    ["unknown frames", frame(99, 0, 0, NOTHING)],
-    ["DATA without data", frame(FrameType.data, 0, 1, NOTHING)],
+    ["unknown frames", frame(99, 0, 0, EMPTY)],
+    ["DATA without data", frame(FrameType.data, 0, 1, EMPTY)],
     ["DATA for a stream that is gone", frame(FrameType.data, 0, 3, Uint8Array.of(1))],
     ["RST_STREAM for a stream that is gone", frame(FrameType.resetStream, 0, 3, new Uint8Array(4))],
   ] as const) {
-    const server = new TestDoor({ idleFrames });
+    const server = new TestServer({ idleFrames });
     const client = server.connect();
     client.send(
       client.script.headers(1, requestFields("/t.T/Bidi")),
       client.script.headers(3, requestFields("/no/one")),
     );
     for (let n = 0; n < 50; n++) client.send(bytes);
-    assert.equal(client.goodbyes.length, 0, name);
+    assert.equal(client.goAways.length, 0, name);
     server.clock.advance(1_000);
     assert.equal(
-      sendUntilGoodbye(client, () => bytes),
+      sendUntilGoAway(client, () => bytes),
       11,
       name,
     );
-    assertCalm(client, /frames that make no progress/);
+    assertEnhanceYourCalm(client, /frames that make no progress/);
   }
 });
 
 test("settings may change only so often, and within one frame it is the last that counts", () => {
-  const server = new TestDoor({ settings: { burst: 20, perSecond: 10 } });
+  const server = new TestServer({ settings: { burst: 20, perSecond: 10 } });
   const client = server.connect();
   const flapping = settingsFrame(Array.from({ length: 1_000 }, (_, n) => [Setting.initialWindowSize, n] as const));
   for (let n = 0; n < 19; n++) client.send(flapping);
-  assert.equal(client.goodbyes.length, 0);
+  assert.equal(client.goAways.length, 0);
   server.clock.advance(1_000);
   assert.equal(
-    sendUntilGoodbye(client, () => flapping),
+    sendUntilGoAway(client, () => flapping),
     11,
   );
-  assertCalm(client, /too many SETTINGS/);
-  const other = new TestDoor().connect();
+  assertEnhanceYourCalm(client, /too many SETTINGS/);
+  const other = new TestServer().connect();
   other.send(
     settingsFrame([
       [Setting.initialWindowSize, 2 ** 31 - 1],
@@ -175,115 +175,118 @@ test("settings may change only so often, and within one frame it is the last tha
     ]),
     other.script.call(1, "/t.T/Echo", "hello"),
   );
-  assert.equal(other.answer(1).body.length, 8);
+  assert.equal(other.response(1).body.length, 8);
 });
 
 test("who asks for acknowledgements and never reads them is cut off", () => {
-  const server = new TestDoor({ maxWaitingAnswers: 100, maxPingStrikes: 1e9 });
+  const server = new TestServer({ maxQueuedControlFrames: 100, maxPingStrikes: 1e9 });
   const client = server.connect();
   client.wire.isStalled = true;
   let n = 0;
   for (; !client.wire.isClosed && n < 1_000; n++) client.send(PING);
   assert.equal(n, 102, "one went to the system");
-  assert.equal(server.door.connections, 0);
+  assert.equal(server.grpcServer.connections, 0);
 });
 
 test("who asks for more answers than it reads is refused further ones, and in the end cut off", () => {
   for (const path of ["/t.T/Size", "/t.T/Stream"]) {
-    const server = new TestDoor({ maxUnreadBytes: 1 << 20, maxWaitingAnswers: 10 });
+    const server = new TestServer({ maxUnreadBytes: 1 << 20, maxQueuedControlFrames: 10 });
     const client = server.connect();
     let id = 1;
     for (; !client.wire.isClosed && id < 100; id += 2) {
       client.send(client.script.call(id, path, "200000"));
       server.streams.at(-1)?.call.write(new Uint8Array(200_000));
-      server.clock.turn();
+      server.clock.runImmediates();
     }
-    assert.equal(client.answer(9).status, null);
-    assert.equal(client.answer(11).status, 14);
-    assert.match(client.answer(11).message, /more than 1048576 bytes of responses are queued on this connection/);
+    assert.equal(client.response(9).status, null);
+    assert.equal(client.response(11).status, 14);
+    assert.match(client.response(11).message, /more than 1048576 bytes of responses are queued on this connection/);
     assert.equal(id, 33, "after five answers and ten refusals");
-    assert.equal(server.door.calls, 0);
+    assert.equal(server.grpcServer.calls, 0);
   }
 });
 
 test("who is refused an answer has those that waited, and further ones when there is room again", () => {
-  const server = new TestDoor({ maxUnreadBytes: 1 << 20 });
+  const server = new TestServer({ maxUnreadBytes: 1 << 20 });
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   for (let id = 1; id < 20; id += 2) client.send(client.script.call(id, "/t.T/Size", "200000"));
   client.allow(0, 1 << 24);
-  server.clock.turn();
+  server.clock.runImmediates();
   assert.deepEqual(
-    [1, 3, 5, 7, 9, 11, 13, 15, 17, 19].map((id) => client.answer(id).status),
+    [1, 3, 5, 7, 9, 11, 13, 15, 17, 19].map((id) => client.response(id).status),
     [0, 0, 0, 0, 0, 14, 14, 14, 14, 14],
   );
   client.send(client.script.call(21, "/t.T/Size", "200000"));
-  server.clock.turn();
-  assert.equal(client.answer(21).messages[0]?.length, 200_000);
+  server.clock.runImmediates();
+  assert.equal(client.response(21).messages[0]?.length, 200_000);
 });
 
 test("however much waits for a client, small answers are kept for it, and services hear at once of streams that are not", () => {
-  const server = new TestDoor({ maxUnreadBytes: 1 << 20 });
+  const server = new TestServer({ maxUnreadBytes: 1 << 20 });
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   for (const id of [1, 3]) client.send(client.script.call(id, "/t.T/Stream", ""));
   const [full, refused] = server.streams;
   full?.call.write(new Uint8Array(1 << 20));
-  assert.equal(server.over, 0);
+  assert.equal(server.cancellations, 0);
   refused?.call.write(bytesOf("news"));
-  assert.equal(server.over, 1);
+  assert.equal(server.cancellations, 1);
   assert.equal(refused?.call.cancelled, true);
   client.send(client.script.call(5, "/t.T/Echo", "written"));
   client.allow(0, 1 << 24);
   client.allow(1, 1 << 20);
-  server.clock.turn();
-  assert.deepEqual([client.answer(3).status, client.answer(5).status, client.answer(5).texts], [14, 0, ["written"]]);
+  server.clock.runImmediates();
+  assert.deepEqual(
+    [client.response(3).status, client.response(5).status, client.response(5).texts],
+    [14, 0, ["written"]],
+  );
 });
 
 test("large answers are made as their client reads them", () => {
-  const server = new TestDoor({ maxUnreadBytes: 1 << 20, answersAheadBytes: 300_000 });
+  const server = new TestServer({ maxUnreadBytes: 1 << 20, maxResponsesAheadBytes: 300_000 });
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   const ids = Array.from({ length: 50 }, (_, n) => 1 + 2 * n);
   for (const id of ids) client.send(client.script.call(id, "/t.T/LargeSize", "200000"));
-  server.clock.turn();
-  assert.equal(server.turns, 2);
+  server.clock.runImmediates();
+  assert.equal(server.fairQueueRuns, 2);
   // Other answers go their way, and those that are given up make room for nobody else.
   client.send(client.script.reset(99), client.script.reset(97));
-  assert.equal(server.turns, 4);
-  assert.equal(server.door.calls, 48);
+  assert.equal(server.fairQueueRuns, 4);
+  assert.equal(server.grpcServer.calls, 48);
   client.allow(0, 1 << 24);
-  server.clock.turn();
-  for (const id of ids.slice(0, -2)) assert.equal(client.answer(id).messages[0]?.length, 200_000, `stream ${id}`);
-  assert.equal(server.door.calls, 0);
+  server.clock.runImmediates();
+  for (const id of ids.slice(0, -2)) assert.equal(client.response(id).messages[0]?.length, 200_000, `stream ${id}`);
+  assert.equal(server.grpcServer.calls, 0);
   assert.equal(client.wire.isClosed, false);
 });
 
 test("who has more than enough of large answers waiting is still sent other messages", () => {
-  const server = new TestDoor({ maxUnreadBytes: 1 << 20, answersAheadBytes: 300_000 });
+  const server = new TestServer({ maxUnreadBytes: 1 << 20, maxResponsesAheadBytes: 300_000 });
   const client = server.connect([[Setting.initialWindowSize, 1 << 21]]);
   for (const id of [1, 3]) client.send(client.script.call(id, "/t.T/LargeSize", String(1 << 20)));
   client.send(client.script.call(5, "/t.T/Stream", ""));
   server.streams[0]?.call.write(bytesOf("news"));
-  server.clock.turn();
+  server.clock.runImmediates();
   assert.equal(client.wire.isClosed, false);
   client.allow(0, 1 << 24);
-  server.clock.turn();
-  assert.deepEqual(client.answer(5).texts, ["news"]);
-  assert.equal(client.answer(3).messages[0]?.length, 1 << 20);
+  server.clock.runImmediates();
+  assert.deepEqual(client.response(5).texts, ["news"]);
+  assert.equal(client.response(3).messages[0]?.length, 1 << 20);
 });
 
 test("an answer that could never wait whole fails its own call, and no other", () => {
-  const server = new TestDoor({ maxUnreadBytes: 1 << 20 });
+  const server = new TestServer({ maxUnreadBytes: 1 << 20 });
   const client = server.connect();
   const refused = [8, `grpc: trying to send message larger than max (${(1 << 20) + 1} vs. ${1 << 20})`];
   client.send(client.script.call(1, "/t.T/Size", String((1 << 20) + 1)), client.script.call(3, "/t.T/Stream", ""));
-  assert.deepEqual([client.answer(1).status, client.answer(1).message], refused);
+  assert.deepEqual([client.response(1).status, client.response(1).message], refused);
   server.streams.at(-1)?.call.write(new Uint8Array((1 << 20) + 1));
   client.send(client.script.call(5, "/t.T/Echo", "next"));
-  assert.deepEqual([client.answer(3).status, client.answer(3).message], refused);
-  assert.deepEqual(client.answer(5).texts, ["next"]);
+  assert.deepEqual([client.response(3).status, client.response(3).message], refused);
+  assert.deepEqual(client.response(5).texts, ["next"]);
 });
 
 test("answers that nobody wants any more do not count", () => {
-  const server = new TestDoor({ maxUnreadBytes: 1 << 20 });
+  const server = new TestServer({ maxUnreadBytes: 1 << 20 });
   const client = server.connect([[Setting.initialWindowSize, 0]]);
   for (let id = 1; id < 100; id += 2) {
     client.send(client.script.call(id, "/t.T/Size", "900000"));
@@ -293,7 +296,7 @@ test("answers that nobody wants any more do not count", () => {
 });
 
 test("what was begun and not finished is bounded, and what is only announced costs nothing", () => {
-  const server = new TestDoor({ maxUnfinishedBytes: 1_000_000 });
+  const server = new TestServer({ maxUnfinishedBytes: 1_000_000 });
   const client = server.connect();
   const begin = (id: number, bytes: number): void => {
     const message = prefixed(new Uint8Array(1 << 20)).subarray(0, bytes);
@@ -301,53 +304,53 @@ test("what was begun and not finished is bounded, and what is only announced cos
   };
   let id = 1;
   for (let n = 0; n < 200; n++, id += 2) begin(id, 6);
-  assert.equal(server.door.calls, 200);
-  for (; client.answer(id - 2).status === null; id += 2) begin(id, 16_000);
-  assert.equal(client.answer(id - 2).status, 8);
-  assert.match(client.answer(id - 2).message, /too many large requests in flight/);
-  assert.equal(server.door.calls, 200 + Math.floor((1_000_000 - 200 * 1_024) / (8 * 15_995)));
+  assert.equal(server.grpcServer.calls, 200);
+  for (; client.response(id - 2).status === null; id += 2) begin(id, 16_000);
+  assert.equal(client.response(id - 2).status, 8);
+  assert.match(client.response(id - 2).message, /too many large requests in flight/);
+  assert.equal(server.grpcServer.calls, 200 + Math.floor((1_000_000 - 200 * 1_024) / (8 * 15_995)));
   // What is given up makes room again.
   for (let n = 0; n < 150; n++) client.send(client.script.reset(1 + 2 * n));
   begin(id, 16_000);
-  assert.equal(client.answer(id).status, null);
+  assert.equal(client.response(id).status, null);
 });
 
 test("large requests are bounded across connections, and each connection keeps a share", () => {
   const perRequest = 8 * 15_995;
-  const server = new TestDoor({ maxTotalUnfinishedBytes: 256 * perRequest });
+  const server = new TestServer({ maxTotalUnfinishedBytes: 256 * perRequest });
   const beginning = prefixed(new Uint8Array(1 << 20)).subarray(0, 16_000);
   const open = [1, 2, 3].map(() => {
     const client = server.connect();
     for (let id = 1; id < 400; id += 2) client.send(client.script.headers(id, HOLD), client.script.data(id, beginning));
     client.send(client.script.call(401, "/t.T/Echo", "small"));
-    assert.equal(client.answer(401).status, 0);
-    return server.door.calls;
+    assert.equal(client.response(401).status, 0);
+    return server.grpcServer.calls;
   });
   assert.deepEqual(open, [200, 256, 258]);
 });
 
 test("requests that are not answered are bounded, whole or not", () => {
-  const server = new TestDoor({ maxUnfinishedBytes: 1_000_000 });
+  const server = new TestServer({ maxUnfinishedBytes: 1_000_000 });
   const client = server.connect();
   const message = prefixed("x".repeat(10_000));
   const begin = (id: number): void => client.send(client.script.headers(id, HOLD), client.script.data(id, message));
   for (let n = 0; n < 101; n++) begin(1 + 2 * n);
-  assert.equal(server.door.calls, 100);
-  assert.equal(client.answer(201).status, 8);
+  assert.equal(server.grpcServer.calls, 100);
+  assert.equal(client.response(201).status, 8);
   // Those that are whole take as much memory until they are answered.
-  for (let n = 0; n < 50; n++) client.send(client.script.data(1 + 2 * n, NOTHING, true));
+  for (let n = 0; n < 50; n++) client.send(client.script.data(1 + 2 * n, EMPTY, true));
   assert.equal(server.held.length, 50);
   client.send(client.script.call(203, "/t.T/Hold", "x".repeat(10_000)));
-  assert.equal(client.answer(203).status, 8);
-  for (const { answer } of server.held) answer(null, NOTHING);
-  server.clock.turn();
+  assert.equal(client.response(203).status, 8);
+  for (const { respond } of server.held) respond(null, EMPTY);
+  server.clock.runImmediates();
   for (let n = 102; n < 153; n++) begin(1 + 2 * n);
-  assert.equal(server.door.calls, 100);
-  assert.equal(client.answer(305).status, 8);
+  assert.equal(server.grpcServer.calls, 100);
+  assert.equal(client.response(305).status, 8);
 });
 
 test("messages that came in pieces and are whole do not count any more", () => {
-  const server = new TestDoor({ maxUnfinishedBytes: 100_000 });
+  const server = new TestServer({ maxUnfinishedBytes: 100_000 });
   const client = server.connect();
   client.send(client.script.headers(1, requestFields("/t.T/Bidi")));
   const message = prefixed("x".repeat(10_000));
@@ -358,41 +361,41 @@ test("messages that came in pieces and are whole do not count any more", () => {
 });
 
 test("pings may come every five seconds, or when something was sent in between; else there are three strikes", () => {
-  const server = new TestDoor();
+  const server = new TestServer();
   const polite = server.connect();
   for (let n = 0; n < 20; n++) {
     polite.send(PING);
     server.clock.advance(5_000);
   }
   for (let n = 0; n < 20; n++) polite.send(PING, polite.script.call(1 + 2 * n, "/t.T/Echo", ""));
-  assert.equal(polite.goodbyes.length, 0);
+  assert.equal(polite.goAways.length, 0);
   assert.equal(polite.count(FrameType.ping), 40, "each is answered");
 
   const hasty = server.connect();
   hasty.send(PING, PING, PING);
-  assert.equal(hasty.goodbyes.length, 0);
+  assert.equal(hasty.goAways.length, 0);
   hasty.send(PING);
-  assert.deepEqual(hasty.goodbyes, [{ lastStream: 0, code: ErrorCode.enhanceYourCalm, text: "too_many_pings" }]);
+  assert.deepEqual(hasty.goAways, [{ lastStream: 0, code: ErrorCode.enhanceYourCalm, text: "too_many_pings" }]);
 });
 
 test("clients may ask how long the way of each answer was, as many libraries do", () => {
-  const server = new TestDoor({ idleFrames: { burst: 10, perSecond: 0 } });
+  const server = new TestServer({ idleFrames: { burst: 10, perSecond: 0 } });
   const client = server.connect();
   for (let n = 0; n < 100; n++) {
     client.send(client.script.call(1 + 2 * n, "/t.T/Echo", ""));
     client.send(PING);
   }
-  assert.deepEqual(client.goodbyes, []);
+  assert.deepEqual(client.goAways, []);
   assert.equal(client.count(FrameType.ping), 100);
 });
 
 test("a small window that is opened often does not make many small frames out of one turn", () => {
-  const client = new TestDoor().connect([[Setting.initialWindowSize, 0]]);
+  const client = new TestServer().connect([[Setting.initialWindowSize, 0]]);
   client.send(client.script.call(1, "/t.T/Echo", "x".repeat(1_000)));
   const update = frame(FrameType.windowUpdate, 0, 1, Uint8Array.of(0, 0, 0, 1));
   client.set(Setting.initialWindowSize, 1);
   client.set(Setting.initialWindowSize, 1_000_000);
   client.send(update, update, update);
   assert.ok(client.count(FrameType.data) <= 2);
-  assert.deepEqual(client.answer(1).messages, [bytesOf("x".repeat(1_000))]);
+  assert.deepEqual(client.response(1).messages, [bytesOf("x".repeat(1_000))]);
 });

@@ -1,7 +1,7 @@
 /** What one client may do to us, each limit with what happens beyond it. */
 
 /** So many at once, and so many more for each second that passes. */
-export interface BudgetLimits {
+export interface RateLimit {
   readonly burst: number;
   readonly perSecond: number;
 }
@@ -18,7 +18,7 @@ export interface Limits {
    * Bytes of answers made in their turn (`Call.inTurn`) that wait for the client to read; above it no further ones are made
    * until it has. They do not count as unread.
    */
-  readonly answersAheadBytes: number;
+  readonly maxResponsesAheadBytes: number;
   /** Memory of requests that have begun and are not answered; a call above it is answered RESOURCE_EXHAUSTED. */
   readonly maxUnfinishedBytes: number;
   /** The same for all connections together. Above it, large requests of connections with more than 1/128 of it are refused. */
@@ -31,19 +31,19 @@ export interface Limits {
    * Acknowledgements, resets and the like that wait for the client to read, and messages that were not sent as too much
    * waited; above it the connection is cut.
    */
-  readonly maxWaitingAnswers: number;
+  readonly maxQueuedControlFrames: number;
   /**
    * Streams that end by a reset, whoever resets: calls that were begun for nothing (CVE-2023-44487, CVE-2025-8671).
    * Above it GOAWAY ENHANCE_YOUR_CALM.
    */
-  readonly resets: BudgetLimits;
+  readonly resets: RateLimit;
   /**
    * Frames that bring nothing on: acknowledgements, PING with nothing sent since the last one, PRIORITY, GOAWAY, DATA without
    * data, unknown ones, ones for streams that are gone. Above it GOAWAY ENHANCE_YOUR_CALM.
    */
-  readonly idleFrames: BudgetLimits;
+  readonly idleFrames: RateLimit;
   /** SETTINGS, each of which may change the windows of all streams. Above it GOAWAY ENHANCE_YOUR_CALM. */
-  readonly settings: BudgetLimits;
+  readonly settings: RateLimit;
   /** A client that pings more often, with nothing sent to it in between, gets so many strikes, then GOAWAY. */
   readonly minPingIntervalMs: number;
   readonly maxPingStrikes: number;
@@ -61,12 +61,12 @@ export interface Limits {
 export const DEFAULT_LIMITS: Limits = {
   maxConcurrentStreams: 10_000,
   maxUnreadBytes: 256 * 1024 * 1024,
-  answersAheadBytes: 32 * 1024 * 1024,
+  maxResponsesAheadBytes: 32 * 1024 * 1024,
   maxUnfinishedBytes: 256 * 1024 * 1024,
   maxTotalUnfinishedBytes: 512 * 1024 * 1024,
   maxHeaderListBytes: 64 * 1024,
   maxContinuations: 16,
-  maxWaitingAnswers: 10_000,
+  maxQueuedControlFrames: 10_000,
   // A client whose every call runs out of time resets as many streams as it may have, again and again, and half of them when
   // they are gone already. That is no more work than calls that are answered: no answer is made for who has given up.
   resets: { burst: 10_000, perSecond: 10_000 },

@@ -24,29 +24,29 @@ export class LinkedQueue<T extends Linked<T>> {
     return this.#first;
   }
 
-  push(one: T): void {
-    one.queue = this;
-    one.previous = this.#last;
-    if (this.#last === null) this.#first = one;
-    else this.#last.next = one;
-    this.#last = one;
+  push(item: T): void {
+    item.queue = this;
+    item.previous = this.#last;
+    if (this.#last === null) this.#first = item;
+    else this.#last.next = item;
+    this.#last = item;
   }
 
   shift(): T | null {
-    const one = this.#first;
-    if (one !== null) this.remove(one);
-    return one;
+    const item = this.#first;
+    if (item !== null) this.remove(item);
+    return item;
   }
 
   /** Takes out what stands in this queue. */
-  remove(one: T): void {
-    const { previous, next } = one;
+  remove(item: T): void {
+    const { previous, next } = item;
     if (previous === null) this.#first = next;
     else previous.next = next;
     if (next === null) this.#last = previous;
     else next.previous = previous;
-    one.previous = null;
-    one.next = null;
-    one.queue = null;
+    item.previous = null;
+    item.next = null;
+    item.queue = null;
   }
 }

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { TestDoor } from "../testing/test-server.ts";
+import { TestServer } from "../testing/test-server.ts";
 
 test("messages that are out are kept no longer, also while others always wait behind them", async () => {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
-  const server = new TestDoor();
+  const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Stream", ""));
   const sent: WeakRef<Uint8Array>[] = [];
@@ -22,10 +22,10 @@ test("messages that are out are kept no longer, also while others always wait be
     client.allow(0, 10_005);
     client.allow(1, 10_005);
     // What the client keeps of it is none of our business.
-    client.answer(1).body = new Uint8Array(0);
+    client.response(1).body = new Uint8Array(0);
   }
   await new Promise((resolve) => setImmediate(resolve));
   collect();
-  const kept = sent.filter((message) => message.deref() !== undefined).length;
-  assert.ok(kept < 20, `${kept} of ${sent.length} messages are kept`);
+  const retained = sent.filter((message) => message.deref() !== undefined).length;
+  assert.ok(retained < 20, `${retained} of ${sent.length} messages are kept`);
 });

@@ -11,7 +11,7 @@ import type { Linked, LinkedQueue } from "./linked-queue.ts";
 const HIGH_WATER = 1 << 20;
 const LOW_WATER = HIGH_WATER / 4;
 /** Places of messages that are out, before the list is cut. */
-const LONGEST_TAIL = 1_024;
+const MAX_CLEARED_SLOTS = 1_024;
 
 export abstract class Outgoing<S extends Outgoing<S>> implements Linked<S> {
   /** 0 until it has one: numbers are given in the order in which streams begin. */
@@ -68,7 +68,7 @@ export abstract class Outgoing<S extends Outgoing<S>> implements Linked<S> {
     // The list may be there for long, and must not keep what is out.
     waiting[this.#head] = null;
     this.#head += 1;
-    if (this.#head <= LONGEST_TAIL) return;
+    if (this.#head <= MAX_CLEARED_SLOTS) return;
     this.#waiting = waiting.slice(this.#head);
     this.#head = 0;
   }

@@ -19,10 +19,10 @@ export class PingGuard {
    * @param hasAnswered whether something was sent since the one before
    * @returns false if these were too many
    */
-  allows(now: number, hasAnswered: boolean): boolean {
+  allows(now: number, hasSentStreamFrames: boolean): boolean {
     const sinceMs = now - this.#lastAt;
     this.#lastAt = now;
-    if (hasAnswered) this.#strikes = 0;
+    if (hasSentStreamFrames) this.#strikes = 0;
     else if (sinceMs < this.#limits.minPingIntervalMs) this.#strikes += 1;
     return this.#strikes <= this.#limits.maxPingStrikes;
   }

@@ -28,39 +28,45 @@ export function readRequestHead(fields: readonly Field[]): RequestHead {
   let authority: string | null = null;
   let path: string | null = null;
   let contentLength = -1;
-  let regular = false;
-  const malformed = (why: string): RequestHead => ({ fields, method: "", path: "", contentLength: -1, malformed: why });
+  let hasRegularField = false;
+  const malformed = (reason: string): RequestHead => ({
+    fields,
+    method: "",
+    path: "",
+    contentLength: -1,
+    malformed: reason,
+  });
 
   for (const field of fields) {
-    if (field.flaw !== null) return malformed(field.flaw);
+    if (field.validationError !== null) return malformed(field.validationError);
     const { name, value } = field;
     if (name.charCodeAt(0) === COLON) {
-      if (regular) return malformed(`${name} follows a regular header`);
-      let before: string | null;
+      if (hasRegularField) return malformed(`${name} follows a regular header`);
+      let previous: string | null;
       switch (name) {
         case ":method":
-          before = method;
+          previous = method;
           method = value;
           break;
         case ":path":
-          before = path;
+          previous = path;
           path = value;
           break;
         case ":scheme":
-          before = scheme;
+          previous = scheme;
           scheme = value;
           break;
         case ":authority":
-          before = authority;
+          previous = authority;
           authority = value;
           break;
         default:
           return malformed(`${name} is not a valid request header`);
       }
-      if (before !== null) return malformed(`duplicate ${name} header`);
+      if (previous !== null) return malformed(`duplicate ${name} header`);
       continue;
     }
-    regular = true;
+    hasRegularField = true;
     if (name === "te") {
       if (value.toLowerCase() !== "trailers") return malformed(`te may only be "trailers", not "${value}"`);
     } else if (name === "content-length") {
@@ -83,9 +89,9 @@ export function readRequestHead(fields: readonly Field[]): RequestHead {
 }
 
 /** Why the fields behind a body are malformed; null if they are not. */
-export function flawOfTrailers(fields: readonly Field[]): string | null {
-  for (const { name, flaw } of fields) {
-    if (flaw !== null) return flaw;
+export function findTrailersError(fields: readonly Field[]): string | null {
+  for (const { name, validationError } of fields) {
+    if (validationError !== null) return validationError;
     if (name.charCodeAt(0) === COLON) return `${name} is not allowed in trailers`;
     if (CONNECTION_FIELDS.has(name)) return `${name} is not allowed in HTTP/2`;
   }

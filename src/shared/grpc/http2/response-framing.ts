@@ -5,35 +5,35 @@ import type { Slab } from "./slab.ts";
 import type { Stream } from "./stream.ts";
 
 /** What stands around the messages of an answer: a header block in front, trailers behind, or both in one. */
-export class AnswerFraming implements Framing<Stream> {
+export class ResponseFraming implements Framing<Stream> {
   readonly blocks: BlockWriter = new BlockWriter();
   readonly #head: Uint8Array;
-  readonly #sent: (stream: Stream) => void;
+  readonly #onSent: (stream: Stream) => void;
 
   /** @param head the header block that each answer with messages begins with */
-  constructor(head: Uint8Array, sent: (stream: Stream) => void) {
+  constructor(head: Uint8Array, onSent: (stream: Stream) => void) {
     this.#head = head;
-    this.#sent = sent;
+    this.#onSent = onSent;
   }
 
   begin(stream: Stream, slab: Slab): boolean {
-    const { ending } = stream;
-    const isWhole = stream.message === null && ending !== null && ending.alone !== null;
-    if (isWhole) return this.#finish(stream, slab, ending.alone);
+    const { trailers } = stream;
+    const isTrailersOnly = stream.message === null && trailers !== null && trailers.trailersOnly !== null;
+    if (isTrailersOnly) return this.#finish(stream, slab, trailers.trailersOnly);
     this.blocks.write(slab, stream.id, stream.responseHead ?? this.#head, Flag.none);
     return false;
   }
 
   end(stream: Stream, slab: Slab): boolean {
-    return stream.ending !== null && this.#finish(stream, slab, stream.ending.trailers);
+    return stream.trailers !== null && this.#finish(stream, slab, stream.trailers.block);
   }
 
   sent(stream: Stream): void {
-    this.#sent(stream);
+    this.#onSent(stream);
   }
 
   drained(stream: Stream): void {
-    if (stream.ending === null) stream.consumer?.drained();
+    if (stream.trailers === null) stream.consumer?.drained();
   }
 
   /** A client that has not said all is told that nobody listens any more (RFC 9113 §8.1). */

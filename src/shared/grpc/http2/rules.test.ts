@@ -1,37 +1,37 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { requestFields, type Script } from "../testing/raw-client.ts";
-import { TestDoor } from "../testing/test-server.ts";
+import { TestServer } from "../testing/test-server.ts";
 import { ErrorCode, Flag, FrameType, frame, settingsFrame, windowUpdateFrame } from "./frames.ts";
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 const ECHO = requestFields("/t.T/Echo");
-const LATER = requestFields("/t.T/Hold");
+const HOLD = requestFields("/t.T/Hold");
 const body = Uint8Array.of(0, 0, 0, 0, 0);
 
 /** Frames that break a rule, which begin with streams of their own. */
-type Offence = (script: Script) => readonly Uint8Array[];
+type Violation = (script: Script) => readonly Uint8Array[];
 
-const CONNECTION_ERRORS: readonly (readonly [string, number, Offence])[] = [
+const CONNECTION_ERRORS: readonly (readonly [string, number, Violation])[] = [
   ["DATA on no stream", ErrorCode.protocolError, (s) => [s.data(0, body)]],
   ["DATA on an idle stream", ErrorCode.protocolError, (s) => [s.data(1, body)]],
   [
     "DATA with more padding than payload",
     ErrorCode.protocolError,
-    (s) => [s.headers(1, LATER), frame(FrameType.data, Flag.padded, 1, Uint8Array.of(3, 0, 0))],
+    (s) => [s.headers(1, HOLD), frame(FrameType.data, Flag.padded, 1, Uint8Array.of(3, 0, 0))],
   ],
   [
     "padded DATA without a padding length",
     ErrorCode.frameSizeError,
-    (s) => [s.headers(1, LATER), frame(FrameType.data, Flag.padded, 1, NOTHING)],
+    (s) => [s.headers(1, HOLD), frame(FrameType.data, Flag.padded, 1, EMPTY)],
   ],
   ["HEADERS on no stream", ErrorCode.protocolError, (s) => [s.headers(0, ECHO)]],
   ["HEADERS on an even stream", ErrorCode.protocolError, (s) => [s.headers(2, ECHO)]],
-  ["HEADERS on a lower stream than before", ErrorCode.protocolError, (s) => [s.headers(5, LATER), s.headers(3, LATER)]],
+  ["HEADERS on a lower stream than before", ErrorCode.protocolError, (s) => [s.headers(5, HOLD), s.headers(3, HOLD)]],
   [
     "HEADERS on a stream that has ended",
     ErrorCode.streamClosed,
-    (s) => [s.call(1, "/t.T/Echo", ""), s.headers(3, LATER), s.headers(1, ECHO)],
+    (s) => [s.call(1, "/t.T/Echo", ""), s.headers(3, HOLD), s.headers(1, ECHO)],
   ],
   [
     "HEADERS with more padding than payload",
@@ -47,7 +47,7 @@ const CONNECTION_ERRORS: readonly (readonly [string, number, Offence])[] = [
   [
     "trailers that are no header block",
     ErrorCode.compressionError,
-    (s) => [s.headers(1, LATER), s.block(1, Uint8Array.of(0x80), { endStream: true })],
+    (s) => [s.headers(1, HOLD), s.block(1, Uint8Array.of(0x80), { endStream: true })],
   ],
   ["PRIORITY on no stream", ErrorCode.protocolError, () => [frame(FrameType.priority, 0, 0, new Uint8Array(5))]],
   ["RST_STREAM on no stream", ErrorCode.protocolError, (s) => [s.reset(0)]],
@@ -55,14 +55,14 @@ const CONNECTION_ERRORS: readonly (readonly [string, number, Offence])[] = [
   [
     "RST_STREAM on a stream that only a server could open",
     ErrorCode.protocolError,
-    (s) => [s.headers(5, LATER), s.reset(2)],
+    (s) => [s.headers(5, HOLD), s.reset(2)],
   ],
   [
     "RST_STREAM of a wrong size",
     ErrorCode.frameSizeError,
-    (s) => [s.headers(1, LATER), frame(FrameType.resetStream, 0, 1, new Uint8Array(3))],
+    (s) => [s.headers(1, HOLD), frame(FrameType.resetStream, 0, 1, new Uint8Array(3))],
   ],
-  ["SETTINGS on a stream", ErrorCode.protocolError, () => [frame(FrameType.settings, 0, 1, NOTHING)]],
+  ["SETTINGS on a stream", ErrorCode.protocolError, () => [frame(FrameType.settings, 0, 1, EMPTY)]],
   ["SETTINGS of a wrong size", ErrorCode.frameSizeError, () => [frame(FrameType.settings, 0, 0, new Uint8Array(5))]],
   [
     "an acknowledgement of SETTINGS with settings",
@@ -76,7 +76,7 @@ const CONNECTION_ERRORS: readonly (readonly [string, number, Offence])[] = [
   [
     "SETTINGS that make an open stream's window too large",
     ErrorCode.flowControlError,
-    (s) => [s.headers(1, LATER), windowUpdateFrame(1, 2 ** 31 - 1 - 65_535), settingsFrame([[4, 65_536]])],
+    (s) => [s.headers(1, HOLD), windowUpdateFrame(1, 2 ** 31 - 1 - 65_535), settingsFrame([[4, 65_536]])],
   ],
   [
     "PUSH_PROMISE",
@@ -98,7 +98,7 @@ const CONNECTION_ERRORS: readonly (readonly [string, number, Offence])[] = [
   [
     "CONTINUATION without HEADERS",
     ErrorCode.protocolError,
-    () => [frame(FrameType.continuation, Flag.endHeaders, 1, NOTHING)],
+    () => [frame(FrameType.continuation, Flag.endHeaders, 1, EMPTY)],
   ],
   [
     "something else within a header block",
@@ -110,13 +110,13 @@ const CONNECTION_ERRORS: readonly (readonly [string, number, Offence])[] = [
     ErrorCode.protocolError,
     () => [
       frame(FrameType.headers, 0, 1, Uint8Array.of(0x83)),
-      frame(FrameType.continuation, Flag.endHeaders, 3, NOTHING),
+      frame(FrameType.continuation, Flag.endHeaders, 3, EMPTY),
     ],
   ],
   [
     "a frame that is too large",
     ErrorCode.frameSizeError,
-    (s) => [s.headers(1, LATER), s.data(1, new Uint8Array(16_385))],
+    (s) => [s.headers(1, HOLD), s.data(1, new Uint8Array(16_385))],
   ],
 ];
 
@@ -139,92 +139,88 @@ const MALFORMED: readonly (readonly [string, readonly (readonly [string, string]
 ];
 
 /** Each concerns stream 1 alone. */
-const STREAM_ERRORS: readonly (readonly [string, number, Offence])[] = [
+const STREAM_ERRORS: readonly (readonly [string, number, Violation])[] = [
   ...MALFORMED.map(
     ([name, fields]) =>
       [`a request with ${name}`, ErrorCode.protocolError, (s: Script) => [s.headers(1, fields)]] as const,
   ),
-  ["DATA behind the end", ErrorCode.streamClosed, (s) => [s.headers(1, LATER), s.data(1, body, true), s.data(1, body)]],
+  ["DATA behind the end", ErrorCode.streamClosed, (s) => [s.headers(1, HOLD), s.data(1, body, true), s.data(1, body)]],
   [
     "HEADERS behind the end",
     ErrorCode.streamClosed,
-    (s) => [s.headers(1, LATER), s.data(1, body, true), s.headers(1, [["x", "y"]], { endStream: true })],
+    (s) => [s.headers(1, HOLD), s.data(1, body, true), s.headers(1, [["x", "y"]], { endStream: true })],
   ],
-  [
-    "DATA on a stream that was reset",
-    ErrorCode.streamClosed,
-    (s) => [s.headers(1, LATER), s.reset(1), s.data(1, body)],
-  ],
-  ["trailers that do not end", ErrorCode.protocolError, (s) => [s.headers(1, LATER), s.headers(1, [["x", "y"]])]],
+  ["DATA on a stream that was reset", ErrorCode.streamClosed, (s) => [s.headers(1, HOLD), s.reset(1), s.data(1, body)]],
+  ["trailers that do not end", ErrorCode.protocolError, (s) => [s.headers(1, HOLD), s.headers(1, [["x", "y"]])]],
   [
     "trailers with a pseudo-header field",
     ErrorCode.protocolError,
-    (s) => [s.headers(1, LATER), s.headers(1, [[":path", "/"]], { endStream: true })],
+    (s) => [s.headers(1, HOLD), s.headers(1, [[":path", "/"]], { endStream: true })],
   ],
   [
     "PRIORITY of a wrong size",
     ErrorCode.frameSizeError,
-    (s) => [s.headers(1, LATER), frame(FrameType.priority, 0, 1, new Uint8Array(4))],
+    (s) => [s.headers(1, HOLD), frame(FrameType.priority, 0, 1, new Uint8Array(4))],
   ],
-  ["WINDOW_UPDATE by nothing", ErrorCode.protocolError, (s) => [s.headers(1, LATER), windowUpdateFrame(1, 0)]],
+  ["WINDOW_UPDATE by nothing", ErrorCode.protocolError, (s) => [s.headers(1, HOLD), windowUpdateFrame(1, 0)]],
   [
     "a window beyond 2^31 - 1",
     ErrorCode.flowControlError,
-    (s) => [s.headers(1, LATER), windowUpdateFrame(1, 2 ** 31 - 1)],
+    (s) => [s.headers(1, HOLD), windowUpdateFrame(1, 2 ** 31 - 1)],
   ],
   [
     "less DATA than content-length says",
     ErrorCode.protocolError,
-    (s) => [s.headers(1, [...LATER, ["content-length", "6"]]), s.data(1, body, true)],
+    (s) => [s.headers(1, [...HOLD, ["content-length", "6"]]), s.data(1, body, true)],
   ],
   [
     "more DATA than content-length says",
     ErrorCode.protocolError,
-    (s) => [s.headers(1, [...LATER, ["content-length", "4"]]), s.data(1, body)],
+    (s) => [s.headers(1, [...HOLD, ["content-length", "4"]]), s.data(1, body)],
   ],
   [
     "no DATA where content-length says that some comes",
     ErrorCode.protocolError,
-    (s) => [s.headers(1, [...LATER, ["content-length", "4"]], { endStream: true })],
+    (s) => [s.headers(1, [...HOLD, ["content-length", "4"]], { endStream: true })],
   ],
   [
     "trailers where content-length says that DATA comes",
     ErrorCode.protocolError,
-    (s) => [s.headers(1, [...LATER, ["content-length", "4"]]), s.headers(1, [["x", "y"]], { endStream: true })],
+    (s) => [s.headers(1, [...HOLD, ["content-length", "4"]]), s.headers(1, [["x", "y"]], { endStream: true })],
   ],
 ];
 
-for (const [name, code, offence] of CONNECTION_ERRORS) {
+for (const [name, code, violation] of CONNECTION_ERRORS) {
   test(`${name}: the connection ends, and says why`, () => {
-    const server = new TestDoor();
-    const { door, clock } = server;
+    const server = new TestServer();
+    const { grpcServer, clock } = server;
     const client = server.connect();
-    for (const piece of offence(client.script)) client.send(piece);
-    clock.turn();
-    assert.equal(client.goodbyes.length, 1);
-    assert.equal(client.goodbyes[0]?.code, code, client.goodbyes[0]?.text);
-    assert.notEqual(client.goodbyes[0]?.text, "");
-    assert.equal(door.calls, 0);
+    for (const piece of violation(client.script)) client.send(piece);
+    clock.runImmediates();
+    assert.equal(client.goAways.length, 1);
+    assert.equal(client.goAways[0]?.code, code, client.goAways[0]?.text);
+    assert.notEqual(client.goAways[0]?.text, "");
+    assert.equal(grpcServer.calls, 0);
     client.send(client.script.call(101, "/t.T/Echo", "x"));
-    assert.equal(client.answer(101).headers.length, 0);
+    assert.equal(client.response(101).headers.length, 0);
     clock.advance(1_000);
     assert.equal(client.wire.isClosed, true);
-    assert.equal(door.connections, 0);
+    assert.equal(grpcServer.connections, 0);
     assert.equal(clock.pending, 0);
   });
 }
 
-for (const [name, code, offence] of STREAM_ERRORS) {
+for (const [name, code, violation] of STREAM_ERRORS) {
   test(`${name}: the stream is reset, the connection goes on`, () => {
-    const server = new TestDoor();
-    const { door, clock } = server;
+    const server = new TestServer();
+    const { grpcServer, clock } = server;
     const client = server.connect();
-    for (const piece of offence(client.script)) client.send(piece);
-    assert.equal(client.answer(1).reset, code);
-    assert.deepEqual(client.goodbyes, []);
-    assert.equal(door.calls, 0);
+    for (const piece of violation(client.script)) client.send(piece);
+    assert.equal(client.response(1).reset, code);
+    assert.deepEqual(client.goAways, []);
+    assert.equal(grpcServer.calls, 0);
     client.send(client.script.call(101, "/t.T/Echo", "x"));
-    assert.deepEqual(client.answer(101).texts, ["x"]);
+    assert.deepEqual(client.response(101).texts, ["x"]);
     client.wire.destroy();
     assert.equal(clock.pending, 0);
   });

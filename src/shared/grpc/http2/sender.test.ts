@@ -6,15 +6,15 @@ import { Sender } from "./sender.ts";
 import { Slab } from "./slab.ts";
 
 /** A stream that counts how often somebody looks whether it may send. */
-class Watched extends Outgoing<Watched> {
-  looks = 0;
+class CountingStream extends Outgoing<CountingStream> {
+  windowReads = 0;
 
   constructor(id: number) {
     super(id, 1_000);
     let window = 1_000;
     Object.defineProperty(this, "sendWindow", {
       get: () => {
-        this.looks += 1;
+        this.windowReads += 1;
         return window;
       },
       set: (value: number) => {
@@ -27,24 +27,24 @@ class Watched extends Outgoing<Watched> {
 
 test("a connection's window that opens byte by byte has few streams looked at, however many wait for it", () => {
   const sent: number[] = [];
-  const sender = new Sender<Watched>(new TestWire(() => undefined), new Slab(), {
+  const sender = new Sender<CountingStream>(new TestWire(() => undefined), new Slab(), {
     begin: () => false,
     end: () => true,
     sent: ({ id }) => sent.push(id),
     drained: () => undefined,
   });
   sender.window = 0;
-  const streams = Array.from({ length: 1_000 }, (_, n) => new Watched(2 * n + 1));
-  for (const stream of streams) sender.enlist(stream);
+  const streams = Array.from({ length: 1_000 }, (_, n) => new CountingStream(2 * n + 1));
+  for (const stream of streams) sender.schedule(stream);
   sender.pump();
-  for (const stream of streams) stream.looks = 0;
+  for (const stream of streams) stream.windowReads = 0;
   for (let n = 0; n < 100; n++) {
-    sender.widen(1);
+    sender.increaseWindow(1);
     sender.pump();
   }
-  const looks = streams.reduce((sum, stream) => sum + stream.looks, 0);
-  assert.ok(looks <= 400, `${looks} looks for 100 bytes`);
-  sender.widen(10_000);
+  const windowReads = streams.reduce((sum, stream) => sum + stream.windowReads, 0);
+  assert.ok(windowReads <= 400, `${windowReads} looks for 100 bytes`);
+  sender.increaseWindow(10_000);
   sender.pump();
   assert.equal(sent.length, streams.length, "all are sent once there is room");
   assert.equal(sender.hasWork, false);

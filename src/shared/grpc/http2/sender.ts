@@ -23,16 +23,16 @@ import {
 } from "./frames.ts";
 import { LinkedQueue } from "./linked-queue.ts";
 import type { Outgoing } from "./outgoing.ts";
-import { LEAST_ROOM, type Slab } from "./slab.ts";
+import { MIN_FREE_BYTES, type Slab } from "./slab.ts";
 
 /** Room that a stream is given a turn in: for all header blocks and frame headers, and for some data. */
-const STEP_BYTES = LEAST_ROOM / 2;
+const STEP_BYTES = MIN_FREE_BYTES / 2;
 /** Of that, what is not for data: longer header blocks and control frames there are none. */
 const HEADERS_BYTES = STEP_BYTES / 2;
 /** After so many bytes the others' turn comes, also if this peer reads as fast as we write. */
-const TURN_BYTES = 1 << 20;
+const MAX_PUMP_BYTES = 1 << 20;
 /** The longest header block that the room for headers has place for, with its frame's header and that of the data. */
-export const LONGEST_BLOCK: number = HEADERS_BYTES - 4 * FRAME_HEADER_BYTES;
+export const MAX_BLOCK_BYTES: number = HEADERS_BYTES - 4 * FRAME_HEADER_BYTES;
 
 /** What stands around the messages of a stream, at one end or the other. */
 export interface Framing<S> {
@@ -59,9 +59,9 @@ export class Sender<S extends Outgoing<S>> {
   /** The largest frame that the peer takes. */
   maxFrame: number = DEFAULT_MAX_FRAME;
   /** Of messages that wait. */
-  unreadBytes = 0;
+  queuedBytes = 0;
   /** Something other than acknowledgements was sent since this was set to false. */
-  hasAnswered = false;
+  hasSentStreamFrames = false;
   readonly #connection: Connection;
   readonly #slab: Slab;
   readonly #framing: Framing<S>;
@@ -80,7 +80,7 @@ export class Sender<S extends Outgoing<S>> {
   }
 
   /** Frames that wait. */
-  get waitingControl(): number {
+  get queuedControlFrames(): number {
     return this.#control.length;
   }
 
@@ -95,17 +95,17 @@ export class Sender<S extends Outgoing<S>> {
   }
 
   /** A whole frame, in front of all streams' frames. */
-  control(frame: Uint8Array): void {
+  queueControl(frame: Uint8Array): void {
     this.#control.push(frame);
   }
 
   /** The stream has something to send, or may go on. */
-  enlist(stream: S): void {
+  schedule(stream: S): void {
     if (stream.queue === null) this.#ready.push(stream);
   }
 
   /** The peer takes more on the whole connection. */
-  widen(increment: number): void {
+  increaseWindow(increment: number): void {
     this.window += increment;
   }
 
@@ -117,20 +117,20 @@ export class Sender<S extends Outgoing<S>> {
   /** Writes what may be sent now; some of it may be left, to be sent in another turn. */
   pump(): void {
     const slab = this.#slab;
-    let left = TURN_BYTES;
-    while (left > 0 && this.hasWork) {
+    let remaining = MAX_PUMP_BYTES;
+    while (remaining > 0 && this.hasWork) {
       slab.begin();
       this.#fill();
       const piece = slab.take();
       if (piece.length === 0) break;
-      left -= piece.length;
-      if (this.#connection.write([piece]) === 0) slab.giveBack(piece);
+      remaining -= piece.length;
+      if (this.#connection.write([piece]) === 0) slab.release(piece);
       else this.#isBlocked = true;
     }
-    this.#tell();
+    this.#notifyStreams();
   }
 
-  #tell(): void {
+  #notifyStreams(): void {
     for (let stream = this.#finished.shift(); stream !== null; stream = this.#finished.shift()) {
       this.#framing.sent(stream);
     }
@@ -143,7 +143,7 @@ export class Sender<S extends Outgoing<S>> {
   #fill(): void {
     const slab = this.#slab;
     this.#writeControl();
-    while (slab.room >= STEP_BYTES) {
+    while (slab.freeBytes >= STEP_BYTES) {
       const stream = this.#next();
       if (stream === null) break;
       const outcome = this.#step(stream);
@@ -165,7 +165,7 @@ export class Sender<S extends Outgoing<S>> {
     const slab = this.#slab;
     const control = this.#control;
     let n = 0;
-    for (; n < control.length && slab.room >= STEP_BYTES; n++) {
+    for (; n < control.length && slab.freeBytes >= STEP_BYTES; n++) {
       const frame = control[n] as Uint8Array;
       slab.bytes.set(frame, slab.at);
       slab.at += frame.length;
@@ -175,7 +175,7 @@ export class Sender<S extends Outgoing<S>> {
 
   /** One frame of data at most, and what headers go with it. */
   #step(stream: S): Outcome {
-    this.hasAnswered = true;
+    this.hasSentStreamFrames = true;
     if (!stream.headersSent) {
       stream.headersSent = true;
       if (this.#framing.begin(stream, this.#slab)) return FINISHED;
@@ -190,7 +190,7 @@ export class Sender<S extends Outgoing<S>> {
   /** Writes one frame, with as many of the queued messages as fit. False: not a byte. */
   #writeData(stream: S): boolean {
     const slab = this.#slab;
-    const capacity = Math.min(stream.sendWindow, this.window, this.maxFrame, slab.room - HEADERS_BYTES);
+    const capacity = Math.min(stream.sendWindow, this.window, this.maxFrame, slab.freeBytes - HEADERS_BYTES);
     if (capacity <= 0) return false;
     const start = slab.at + FRAME_HEADER_BYTES;
     let length = 0;
@@ -209,21 +209,21 @@ export class Sender<S extends Outgoing<S>> {
   #writeMessage(stream: S, message: OutgoingMessage, at: number, capacity: number): number {
     const { bytes } = this.#slab;
     const sent = stream.sentBytes;
-    const left = stream.prefixBytes + message.length - sent;
-    const length = Math.min(left, capacity);
+    const remaining = stream.prefixBytes + message.length - sent;
+    const length = Math.min(remaining, capacity);
     if (stream.prefixBytes === 0) {
       copyMessage(message, bytes, at, sent, sent + length);
-    } else if (sent === 0 && length === left) {
+    } else if (sent === 0 && length === remaining) {
       bytes[at] = 0;
       putUint32(bytes, at + 1, message.length);
       copyMessage(message, bytes, at + PREFIX_BYTES, 0, message.length);
     } else {
-      writePiece(bytes, at, message, sent, length);
+      writePartialMessage(bytes, at, message, sent, length);
     }
-    if (length < left) {
+    if (length < remaining) {
       stream.sentBytes = sent + length;
     } else {
-      this.unreadBytes -= message.length;
+      this.queuedBytes -= message.length;
       if (stream.messageSent()) this.#drained.push(stream);
     }
     return length;
@@ -231,7 +231,13 @@ export class Sender<S extends Outgoing<S>> {
 }
 
 /** Writes `length` bytes of a prefixed message, from its byte `from` on, which may lie within the prefix. */
-function writePiece(bytes: Uint8Array, at: number, message: OutgoingMessage, from: number, length: number): void {
+function writePartialMessage(
+  bytes: Uint8Array,
+  at: number,
+  message: OutgoingMessage,
+  from: number,
+  length: number,
+): void {
   let position = at;
   const end = from + length;
   for (let n = from; n < Math.min(end, PREFIX_BYTES); n++) {

@@ -1,6 +1,6 @@
 /** What a peer's SETTINGS say, checked (RFC 9113 §6.5.2). */
 import { ConnectionError, protocolError, wrongLength } from "./errors.ts";
-import { DEFAULT_MAX_FRAME, ErrorCode, LARGEST_FRAME, LARGEST_WINDOW, Setting, uint32At } from "./frames.ts";
+import { DEFAULT_MAX_FRAME, ErrorCode, MAX_FRAME_SIZE, MAX_WINDOW_SIZE, Setting, uint32At } from "./frames.ts";
 
 const SETTING_BYTES = 6;
 
@@ -37,22 +37,22 @@ export function readSettings(bytes: Uint8Array, from: number, to: number): PeerS
         table = Math.min(value, table ?? value);
         break;
       case Setting.enablePush:
-        if (value > 1) throw wrong("SETTINGS_ENABLE_PUSH", value, "0 or 1");
+        if (value > 1) throw invalidSetting("SETTINGS_ENABLE_PUSH", value, "0 or 1");
         push = value === 1;
         break;
       case Setting.maxConcurrentStreams:
         maxStreams = value;
         break;
       case Setting.initialWindowSize:
-        if (value > LARGEST_WINDOW) {
-          const text = `SETTINGS_INITIAL_WINDOW_SIZE is ${value}, the largest window has ${LARGEST_WINDOW} bytes`;
+        if (value > MAX_WINDOW_SIZE) {
+          const text = `SETTINGS_INITIAL_WINDOW_SIZE is ${value}, the largest window has ${MAX_WINDOW_SIZE} bytes`;
           throw new ConnectionError(ErrorCode.flowControlError, text);
         }
         window = value;
         break;
       case Setting.maxFrameSize:
-        if (value < DEFAULT_MAX_FRAME || value > LARGEST_FRAME) {
-          throw wrong("SETTINGS_MAX_FRAME_SIZE", value, `${DEFAULT_MAX_FRAME} to ${LARGEST_FRAME}`);
+        if (value < DEFAULT_MAX_FRAME || value > MAX_FRAME_SIZE) {
+          throw invalidSetting("SETTINGS_MAX_FRAME_SIZE", value, `${DEFAULT_MAX_FRAME} to ${MAX_FRAME_SIZE}`);
         }
         maxFrame = value;
         break;
@@ -64,6 +64,6 @@ export function readSettings(bytes: Uint8Array, from: number, to: number): PeerS
   return { table, window, maxFrame, maxStreams, push };
 }
 
-function wrong(name: string, value: number, allowed: string): ConnectionError {
+function invalidSetting(name: string, value: number, allowed: string): ConnectionError {
   return protocolError(`${name} is ${value}, but must be ${allowed}`);
 }

@@ -9,7 +9,7 @@
 /** Bytes of one slab: the largest piece that is written at once. */
 const SLAB_BYTES = 128 * 1024;
 /** What there is at least to write into, once `begin` was called. */
-export const LEAST_ROOM: number = 32 * 1024;
+export const MIN_FREE_BYTES: number = 32 * 1024;
 
 export class Slab {
   bytes: Uint8Array<ArrayBuffer> = new Uint8Array(SLAB_BYTES);
@@ -18,14 +18,14 @@ export class Slab {
   #start = 0;
 
   begin(): void {
-    if (this.bytes.length - this.at < LEAST_ROOM) {
+    if (this.bytes.length - this.at < MIN_FREE_BYTES) {
       this.bytes = new Uint8Array(SLAB_BYTES);
       this.at = 0;
     }
     this.#start = this.at;
   }
 
-  get room(): number {
+  get freeBytes(): number {
     return this.bytes.length - this.at;
   }
 
@@ -37,7 +37,7 @@ export class Slab {
   }
 
   /** Nobody needs the piece any more. Only the one taken last comes back; others go with their slab. */
-  giveBack(piece: Uint8Array): void {
+  release(piece: Uint8Array): void {
     if (piece.buffer !== this.bytes.buffer || piece.byteOffset + piece.length !== this.at) return;
     this.at = piece.byteOffset;
     this.#start = this.at;

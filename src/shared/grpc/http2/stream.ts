@@ -33,20 +33,20 @@ export interface StreamHost {
   /** There is something to send; so many more bytes wait. */
   queued(stream: Stream, bytes: number): void;
   /** Whether so many more bytes may wait for the client. */
-  hasRoom(bytes: number): boolean;
+  hasCapacity(bytes: number): boolean;
   /** So many more bytes of requests are kept. False: that is too much. */
-  kept(bytes: number): boolean;
+  addBufferedBytes(bytes: number): boolean;
   reset(stream: Stream, code: ErrorCode): void;
   /** Lets the client send so many more bytes. */
   grant(stream: Stream, bytes: number): void;
 }
 
 /** How an answer ends. */
-export interface Ending {
+export interface Trailers {
   /** The header block behind the messages. Null: an empty DATA frame ends the stream. */
-  readonly trailers: Uint8Array | null;
+  readonly block: Uint8Array | null;
   /** The only header block of an answer without messages; null if it is to have two all the same. */
-  readonly alone: Uint8Array | null;
+  readonly trailersOnly: Uint8Array | null;
 }
 
 export class Stream extends Outgoing<Stream> {
@@ -54,22 +54,22 @@ export class Stream extends Outgoing<Stream> {
   /** Bytes of DATA that the client may send. */
   receiveWindow: number = DEFAULT_WINDOW;
   /** Bytes of body that "content-length" spoke of and that have not come; -1 if it was not sent. */
-  bodyLeft: number;
+  remainingBodyBytes: number;
   /** Bytes of the request that are kept until it is answered. */
-  keptBytes = 0;
+  bufferedBytes = 0;
   /** Of an answer that was made in its turn: counted by the flow until the stream is over. */
-  answerBytes = 0;
+  responseBytes = 0;
   remoteEnded = false;
   /** The response's header block, if it is not the service's default. */
   responseHead: Uint8Array | null = null;
-  ending: Ending | null = null;
+  trailers: Trailers | null = null;
   readonly #host: StreamHost;
-  #isHeld = false;
+  #isPaused = false;
 
   constructor(id: number, host: StreamHost, sendWindow: number, bodyLength: number) {
     super(id, sendWindow);
     this.#host = host;
-    this.bodyLeft = bodyLength;
+    this.remainingBodyBytes = bodyLength;
   }
 
   get flow(): Flow {
@@ -77,34 +77,34 @@ export class Stream extends Outgoing<Stream> {
   }
 
   /** Whether a message of so many bytes may be queued: other streams' answers wait for the same client. */
-  hasRoom(bytes: number): boolean {
-    return this.#host.hasRoom(bytes);
+  hasCapacity(bytes: number): boolean {
+    return this.#host.hasCapacity(bytes);
   }
 
   /** Queues the only message of an answer that was made in its turn. */
-  answer(message: OutgoingMessage): void {
-    if (this.isClosed || this.ending !== null) return;
-    this.answerBytes = message.length;
-    this.flow.answered(message.length);
+  respond(message: OutgoingMessage): void {
+    if (this.isClosed || this.trailers !== null) return;
+    this.responseBytes = message.length;
+    this.flow.addUnreadBytes(message.length);
     this.send(message);
   }
 
   /** Queues a message of the answer; dropped if that has ended. */
   send(message: OutgoingMessage): void {
-    if (this.isClosed || this.ending !== null) return;
+    if (this.isClosed || this.trailers !== null) return;
     this.enqueue(message);
     this.#host.queued(this, message.length);
   }
 
   /** Ends the answer, once its messages are out. */
-  end(ending: Ending): void {
-    if (this.isClosed || this.ending !== null) return;
-    this.ending = ending;
+  end(trailers: Trailers): void {
+    if (this.isClosed || this.trailers !== null) return;
+    this.trailers = trailers;
     this.#host.queued(this, 0);
   }
 
   /** Ends the answer at once, without what waits; a message that is half out leaves nothing but a reset. */
-  abort(ending: Ending, code: ErrorCode): void {
+  abort(trailers: Trailers, code: ErrorCode): void {
     if (this.isClosed) return;
     if (this.sentBytes > 0) return this.#host.reset(this, code);
     const dropped = this.queuedBytes;
@@ -112,7 +112,7 @@ export class Stream extends Outgoing<Stream> {
     // What is left are headers, which need no window: it does not wait for one any more.
     this.queue?.remove(this);
     this.#host.queued(this, -dropped);
-    this.ending = ending;
+    this.trailers = trailers;
   }
 
   /** Closes the stream with RST_STREAM, and drops its queued data. */
@@ -121,30 +121,30 @@ export class Stream extends Outgoing<Stream> {
   }
 
   /** Lets the client send no more than it was allowed already. */
-  hold(): void {
-    this.#isHeld = true;
+  pause(): void {
+    this.#isPaused = true;
   }
 
-  release(): void {
-    this.#isHeld = false;
+  resume(): void {
+    this.#isPaused = false;
     this.replenish();
   }
 
   /** After bytes have come: allows as many again, now and then. */
   replenish(): void {
-    if (this.#isHeld || this.remoteEnded || this.isClosed || this.receiveWindow > DEFAULT_WINDOW / 2) return;
+    if (this.#isPaused || this.remoteEnded || this.isClosed || this.receiveWindow > DEFAULT_WINDOW / 2) return;
     this.#host.grant(this, DEFAULT_WINDOW - this.receiveWindow);
   }
 
   /** This many bytes will come: allows them at once, instead of piece by piece. */
   expect(bytes: number): void {
     const missing = bytes - this.receiveWindow;
-    if (missing > 0 && !this.#isHeld && !this.remoteEnded) this.#host.grant(this, missing);
+    if (missing > 0 && !this.#isPaused && !this.remoteEnded) this.#host.grant(this, missing);
   }
 
   /** So many more bytes of the request are kept, or fewer. False: the client has too much under way. */
-  keep(bytes: number): boolean {
-    this.keptBytes += bytes;
-    return this.#host.kept(bytes);
+  addBufferedBytes(bytes: number): boolean {
+    this.bufferedBytes += bytes;
+    return this.#host.addBufferedBytes(bytes);
   }
 }

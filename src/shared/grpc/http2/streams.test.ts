@@ -9,8 +9,8 @@ import { Streams } from "./streams.ts";
 const HOST: StreamHost = {
   flow: new Flow(new FairQueue(new ManualClock()), 1),
   queued: () => undefined,
-  hasRoom: () => true,
-  kept: () => true,
+  hasCapacity: () => true,
+  addBufferedBytes: () => true,
   reset: () => undefined,
   grant: () => undefined,
 };

@@ -9,23 +9,23 @@
  * that was open then (measured: a third of the time of a busy door was spent on collecting these).
  */
 /** What is kept here. */
-interface Numbered {
+interface HasId {
   readonly id: number;
 }
 
 /** Places at the beginning; there are always at least twice as many as open streams. */
-const LEAST_SLOTS = 16;
+const MIN_SLOTS = 16;
 /** Closed streams that are remembered: the peer's frames for them may still be on their way. */
-const REMEMBERED = 64;
+const MAX_RECENTLY_CLOSED = 64;
 
-export class Streams<S extends Numbered> {
+export class Streams<S extends HasId> {
   /** The highest number that was used; all below it that are not open are closed. */
   lastId = 0;
   #size = 0;
-  #slots: (S | null)[] = emptySlots(LEAST_SLOTS);
-  readonly #long = new Map<number, S>();
+  #slots: (S | null)[] = emptySlots(MIN_SLOTS);
+  readonly #overflow = new Map<number, S>();
   /** Numbers of streams that closed, in a ring; negative for those that we have reset. */
-  readonly #closed: Int32Array<ArrayBuffer> = new Int32Array(REMEMBERED);
+  readonly #closed: Int32Array<ArrayBuffer> = new Int32Array(MAX_RECENTLY_CLOSED);
   #next = 0;
 
   get size(): number {
@@ -35,7 +35,7 @@ export class Streams<S extends Numbered> {
   get(id: number): S | null {
     const stream = this.#slots[this.#slotOf(id)] ?? null;
     if (stream !== null && stream.id === id) return stream;
-    return this.#long.size === 0 ? null : (this.#long.get(id) ?? null);
+    return this.#overflow.size === 0 ? null : (this.#overflow.get(id) ?? null);
   }
 
   add(stream: S): void {
@@ -46,10 +46,10 @@ export class Streams<S extends Numbered> {
 
   remove(id: number, wasResetByUs: boolean): void {
     this.#closed[this.#next] = wasResetByUs ? -id : id;
-    this.#next = (this.#next + 1) % REMEMBERED;
+    this.#next = (this.#next + 1) % MAX_RECENTLY_CLOSED;
     const slot = this.#slotOf(id);
     if (this.#slots[slot]?.id === id) this.#slots[slot] = null;
-    else if (!this.#long.delete(id)) return;
+    else if (!this.#overflow.delete(id)) return;
     this.#size -= 1;
   }
 
@@ -64,7 +64,7 @@ export class Streams<S extends Numbered> {
   }
 
   all(): S[] {
-    return [...this.#long.values(), ...this.#slots.filter((stream) => stream !== null)];
+    return [...this.#overflow.values(), ...this.#slots.filter((stream) => stream !== null)];
   }
 
   #slotOf(id: number): number {
@@ -74,8 +74,8 @@ export class Streams<S extends Numbered> {
   /** The place is the newer stream's: it is likely to be gone soon. */
   #put(stream: S): void {
     const slot = this.#slotOf(stream.id);
-    const before = this.#slots[slot] ?? null;
-    if (before !== null) this.#long.set(before.id, before);
+    const displaced = this.#slots[slot] ?? null;
+    if (displaced !== null) this.#overflow.set(displaced.id, displaced);
     this.#slots[slot] = stream;
   }
 

@@ -1,23 +1,23 @@
-import type { BudgetLimits } from "./limits.ts";
+import type { RateLimit } from "./limits.ts";
 
 /** What may be spent in a burst, and comes back with time. */
-export class Budget {
-  readonly #limits: BudgetLimits;
-  #left: number;
-  #at: number;
+export class TokenBucket {
+  readonly #limits: RateLimit;
+  #tokens: number;
+  #updatedAt: number;
 
   /** @param now milliseconds */
-  constructor(limits: BudgetLimits, now: number) {
+  constructor(limits: RateLimit, now: number) {
     this.#limits = limits;
-    this.#left = limits.burst;
-    this.#at = now;
+    this.#tokens = limits.burst;
+    this.#updatedAt = now;
   }
 
   /** Spends one. False: there was none left. */
   spend(now: number): boolean {
     const { burst, perSecond } = this.#limits;
-    this.#left = Math.min(burst, this.#left + ((now - this.#at) / 1_000) * perSecond) - 1;
-    this.#at = now;
-    return this.#left >= 0;
+    this.#tokens = Math.min(burst, this.#tokens + ((now - this.#updatedAt) / 1_000) * perSecond) - 1;
+    this.#updatedAt = now;
+    return this.#tokens >= 0;
   }
 }

@@ -39,7 +39,7 @@ export class ManualClock implements Clock {
   }
 
   /** Ends turns of the event loop until nothing waits for the end of one. */
-  turn(): void {
+  runImmediates(): void {
     while (this.#soon.length > 0) {
       const soon = this.#soon;
       this.#soon = [];
@@ -54,20 +54,20 @@ export class ManualClock implements Clock {
       if (this.#timers.delete(timer)) timer.run();
     }
     read();
-    this.turn();
+    this.runImmediates();
   }
 
   /** Lets time pass, and runs what falls due, each at its moment. */
   advance(ms: number): void {
     const end = this.#now + ms;
-    this.turn();
+    this.runImmediates();
     for (;;) {
       const due = [...this.#timers].filter(({ at }) => at <= end).sort((a, b) => a.at - b.at)[0];
       if (due === undefined) break;
       this.#timers.delete(due);
       this.#now = Math.max(this.#now, due.at);
       due.run();
-      this.turn();
+      this.runImmediates();
     }
     this.#now = end;
   }

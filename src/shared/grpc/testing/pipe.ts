@@ -4,7 +4,7 @@ import type { Clock, Connection } from "../../../environment.ts";
 export interface PipeOptions {
   readonly clock: Clock;
   /** Bytes of the next piece, at least 1. */
-  readonly cut: () => number;
+  readonly nextChunkSize: () => number;
 }
 
 /** Both ends. */
@@ -21,7 +21,7 @@ export class PipeEnd implements Connection {
   isClosed = false;
   readonly #options: PipeOptions;
   #queue: Uint8Array[] = [];
-  #isMoving = false;
+  #isDeliveryScheduled = false;
   #onData: (chunk: Uint8Array) => void = () => undefined;
   #onClose: (reason: Error | null) => void = () => undefined;
   #onDrain: () => void = () => undefined;
@@ -33,7 +33,7 @@ export class PipeEnd implements Connection {
   write(pieces: readonly Uint8Array[]): number {
     if (this.isClosed) return 0;
     this.#queue.push(...pieces);
-    this.#move();
+    this.#scheduleDelivery();
     return this.#queue.reduce((sum, { length }) => sum + length, 0);
   }
 
@@ -66,18 +66,18 @@ export class PipeEnd implements Connection {
   }
 
   /** One piece a turn. */
-  #move(): void {
-    if (this.#isMoving) return;
-    this.#isMoving = true;
+  #scheduleDelivery(): void {
+    if (this.#isDeliveryScheduled) return;
+    this.#isDeliveryScheduled = true;
     this.#options.clock.soon(() => {
-      this.#isMoving = false;
+      this.#isDeliveryScheduled = false;
       const [first, ...rest] = this.#queue;
       if (first === undefined || this.isClosed) return;
-      const piece = first.slice(0, this.#options.cut());
+      const piece = first.slice(0, this.#options.nextChunkSize());
       const left = first.subarray(piece.length);
       this.#queue = left.length > 0 ? [left, ...rest] : rest;
       if (this.other?.isClosed === false) this.other.#onData(piece);
-      if (this.#queue.length > 0) this.#move();
+      if (this.#queue.length > 0) this.#scheduleDelivery();
       else this.#onDrain();
     });
   }

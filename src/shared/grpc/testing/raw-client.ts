@@ -22,13 +22,13 @@ import {
   uint32At,
   windowUpdateFrame,
 } from "../http2/frames.ts";
-import type { GrpcDoor } from "../server.ts";
+import type { GrpcServer } from "../server.ts";
 import { TestWire } from "./test-wire.ts";
 
 export type Pairs = readonly (readonly [name: string, value: string])[];
 
 /** A frame from the server. */
-export interface Received {
+export interface ReceivedFrame {
   readonly type: number;
   readonly flags: number;
   readonly stream: number;
@@ -36,7 +36,7 @@ export interface Received {
 }
 
 /** What came on a stream. */
-export class Answer {
+export class RawResponse {
   readonly headers: Map<string, string>[] = [];
   body: Uint8Array = new Uint8Array(0);
   isEnded = false;
@@ -88,7 +88,7 @@ export function prefixed(message: Uint8Array | string, flag = 0): Uint8Array {
   return body;
 }
 
-export function requestFields(path: string, more: Pairs = []): Pairs {
+export function requestFields(path: string, extraFields: Pairs = []): Pairs {
   return [
     [":method", "POST"],
     [":scheme", "http"],
@@ -96,11 +96,11 @@ export function requestFields(path: string, more: Pairs = []): Pairs {
     [":authority", "test"],
     ["content-type", "application/grpc"],
     ["te", "trailers"],
-    ...more,
+    ...extraFields,
   ];
 }
 
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
+function concat(pieces: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
   for (const piece of pieces) {
@@ -115,7 +115,7 @@ export class Script {
   readonly #encoder = new CompressingEncoder();
 
   preface(settings: readonly (readonly [number, number])[] = []): Uint8Array {
-    return joined([new TextEncoder().encode(PREFACE), settingsFrame(settings)]);
+    return concat([new TextEncoder().encode(PREFACE), settingsFrame(settings)]);
   }
 
   headers(stream: number, fields: Pairs, options: HeaderOptions = {}): Uint8Array {
@@ -126,7 +126,7 @@ export class Script {
     const { endStream = false, padding, priority = false, pieces = 1 } = options;
     const size = Math.ceil(block.length / pieces);
     const parts = Array.from({ length: pieces }, (_, n) => block.subarray(n * size, (n + 1) * size));
-    const first = joined([
+    const first = concat([
       padding === undefined ? new Uint8Array(0) : Uint8Array.of(padding),
       priority ? Uint8Array.of(0, 0, 0, 0, 16) : new Uint8Array(0),
       parts[0] ?? new Uint8Array(0),
@@ -137,7 +137,7 @@ export class Script {
       (padding === undefined ? 0 : Flag.padded) |
       (priority ? Flag.priority : 0) |
       (pieces === 1 ? Flag.endHeaders : 0);
-    return joined([
+    return concat([
       frame(FrameType.headers, flags, stream, first),
       ...parts
         .slice(1)
@@ -148,12 +148,12 @@ export class Script {
   data(stream: number, body: Uint8Array, endStream = false, padding?: number): Uint8Array {
     const flags = (endStream ? Flag.endStream : 0) | (padding === undefined ? 0 : Flag.padded);
     if (padding === undefined) return frame(FrameType.data, flags, stream, body);
-    return frame(FrameType.data, flags, stream, joined([Uint8Array.of(padding), body, new Uint8Array(padding)]));
+    return frame(FrameType.data, flags, stream, concat([Uint8Array.of(padding), body, new Uint8Array(padding)]));
   }
 
   /** A call with one message. */
-  call(stream: number, path: string, message: Uint8Array | string, more: Pairs = []): Uint8Array {
-    return joined([this.headers(stream, requestFields(path, more)), this.data(stream, prefixed(message), true)]);
+  call(stream: number, path: string, message: Uint8Array | string, extraFields: Pairs = []): Uint8Array {
+    return concat([this.headers(stream, requestFields(path, extraFields)), this.data(stream, prefixed(message), true)]);
   }
 
   reset(stream: number, code = 8): Uint8Array {
@@ -161,14 +161,14 @@ export class Script {
   }
 }
 
-export class HandClient {
+export class RawClient {
   readonly wire: TestWire;
   readonly script: Script = new Script();
   /** Everything that came, in order. */
-  readonly frames: Received[] = [];
-  readonly answers: Map<number, Answer> = new Map();
+  readonly frames: ReceivedFrame[] = [];
+  readonly responses: Map<number, RawResponse> = new Map();
   /** The server's GOAWAYs. */
-  readonly goodbyes: { readonly lastStream: number; readonly code: number; readonly text: string }[] = [];
+  readonly goAways: { readonly lastStream: number; readonly code: number; readonly text: string }[] = [];
   readonly #decoder = new HpackDecoder(4096, 1 << 20);
   #unread: Uint8Array = new Uint8Array(0);
   /** What we have allowed the server to send. */
@@ -177,21 +177,21 @@ export class HandClient {
   #maxFrame = DEFAULT_MAX_FRAME;
 
   /** Connects, and greets unless told not to. */
-  constructor(door: GrpcDoor, settings: readonly (readonly [number, number])[] | null = []) {
-    this.wire = new TestWire((bytes) => this.#take(bytes));
-    door.accept(this.wire);
+  constructor(server: GrpcServer, settings: readonly (readonly [number, number])[] | null = []) {
+    this.wire = new TestWire((bytes) => this.#parseFrames(bytes));
+    server.accept(this.wire);
     if (settings === null) return;
-    for (const [id, value] of settings) this.#note(id, value);
+    for (const [id, value] of settings) this.#applySetting(id, value);
     this.send(this.script.preface(settings));
   }
 
   send(...pieces: readonly Uint8Array[]): void {
-    this.wire.arrive(joined(pieces));
+    this.wire.receive(concat(pieces));
   }
 
   /** Changes a setting of the connection under way. */
   set(id: number, value: number): void {
-    this.#note(id, value);
+    this.#applySetting(id, value);
     this.send(settingsFrame([[id, value]]));
   }
 
@@ -201,24 +201,26 @@ export class HandClient {
     this.send(windowUpdateFrame(stream, increment));
   }
 
-  answer(stream: number): Answer {
-    const known = this.answers.get(stream) ?? new Answer();
-    this.answers.set(stream, known);
-    return known;
+  response(stream: number): RawResponse {
+    const response = this.responses.get(stream) ?? new RawResponse();
+    this.responses.set(stream, response);
+    return response;
   }
 
   /** The increments that the server has granted to a stream. */
   granted(stream: number): number {
     return this.frames
-      .filter((one) => one.type === FrameType.windowUpdate && one.stream === stream)
+      .filter((received) => received.type === FrameType.windowUpdate && received.stream === stream)
       .reduce((sum, { payload }) => sum + uint31At(payload, 0), 0);
   }
 
   count(type: number, stream?: number): number {
-    return this.frames.filter((one) => one.type === type && (stream === undefined || one.stream === stream)).length;
+    return this.frames.filter(
+      (received) => received.type === type && (stream === undefined || received.stream === stream),
+    ).length;
   }
 
-  #note(id: number, value: number): void {
+  #applySetting(id: number, value: number): void {
     if (id === Setting.maxFrameSize) this.#maxFrame = value;
     if (id !== Setting.initialWindowSize) return;
     for (const [stream, window] of this.#windows) {
@@ -231,8 +233,8 @@ export class HandClient {
     return this.#windows.get(stream) ?? this.#streamWindow;
   }
 
-  #take(bytes: Uint8Array): void {
-    this.#unread = joined([this.#unread, bytes]);
+  #parseFrames(bytes: Uint8Array): void {
+    this.#unread = concat([this.#unread, bytes]);
     while (this.#unread.length >= FRAME_HEADER_BYTES) {
       const end = FRAME_HEADER_BYTES + lengthAt(this.#unread, 0);
       if (this.#unread.length < end) break;
@@ -244,37 +246,37 @@ export class HandClient {
     }
   }
 
-  #receive(received: Received): void {
+  #receive(received: ReceivedFrame): void {
     const { type, flags, stream, payload } = received;
     if (this.frames.length === 0) assert.equal(type, FrameType.settings, "the server's first frame is SETTINGS");
     this.frames.push(received);
     assert.ok(payload.length <= this.#maxFrame, `a frame of ${payload.length} bytes`);
     switch (type) {
       case FrameType.headers: {
-        const answer = this.#openAnswer(stream);
+        const response = this.#expectOpenResponse(stream);
         assert.ok((flags & Flag.endHeaders) !== 0);
         const fields = this.#decoder.decode(payload, 0, payload.length) ?? [];
-        answer.headers.push(new Map(fields.map(({ name, value }) => [name, value])));
-        answer.isEnded = (flags & Flag.endStream) !== 0;
-        assert.ok(answer.headers.length <= 2 && (answer.headers.length < 2 || answer.isEnded));
+        response.headers.push(new Map(fields.map(({ name, value }) => [name, value])));
+        response.isEnded = (flags & Flag.endStream) !== 0;
+        assert.ok(response.headers.length <= 2 && (response.headers.length < 2 || response.isEnded));
         break;
       }
       case FrameType.data: {
-        const answer = this.#openAnswer(stream);
-        assert.equal(answer.headers.length, 1, "data stands between headers and trailers");
+        const response = this.#expectOpenResponse(stream);
+        assert.equal(response.headers.length, 1, "data stands between headers and trailers");
         for (const window of [0, stream]) {
           const left = this.#windowOf(window) - payload.length;
           assert.ok(left >= 0, `the server overran the window of ${window} by ${-left} bytes`);
           this.#windows.set(window, left);
         }
-        answer.body = joined([answer.body, payload]);
+        response.body = concat([response.body, payload]);
         break;
       }
       case FrameType.resetStream:
-        this.answer(stream).reset = uint32At(payload, 0);
+        this.response(stream).reset = uint32At(payload, 0);
         break;
       case FrameType.goAway:
-        this.goodbyes.push({
+        this.goAways.push({
           lastStream: uint31At(payload, 0),
           code: uint32At(payload, 4),
           text: new TextDecoder().decode(payload.subarray(8)),
@@ -285,10 +287,10 @@ export class HandClient {
     }
   }
 
-  #openAnswer(stream: number): Answer {
-    const answer = this.answer(stream);
-    assert.equal(answer.isEnded, false, `a frame behind the end of stream ${stream}`);
-    assert.equal(answer.reset, null, `a frame behind the reset of stream ${stream}`);
-    return answer;
+  #expectOpenResponse(stream: number): RawResponse {
+    const response = this.response(stream);
+    assert.equal(response.isEnded, false, `a frame behind the end of stream ${stream}`);
+    assert.equal(response.reset, null, `a frame behind the reset of stream ${stream}`);
+    return response;
   }
 }

@@ -32,7 +32,7 @@ export class TestWire implements Connection {
   }
 
   /** The client's bytes arrive. */
-  arrive(chunk: Uint8Array): void {
+  receive(chunk: Uint8Array): void {
     if (!this.isClosed) this.#onData(chunk);
   }
 

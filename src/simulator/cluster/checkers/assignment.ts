@@ -10,15 +10,15 @@ export function assign<Left, Right>(
 ): (Right | null)[] {
   const partners: (number | null)[] = right.map(() => null);
   const options = left.map((one) => right.flatMap((other, at) => (fits(one, other) ? [at] : [])));
-  const place = (one: number, tried: Set<number>): boolean =>
+  const augment = (one: number, tried: Set<number>): boolean =>
     (options[one] ?? []).some((other) => {
       if (tried.has(other)) return false;
       tried.add(other);
       const holder = partners[other] ?? null;
-      if (holder !== null && !place(holder, tried)) return false;
+      if (holder !== null && !augment(holder, tried)) return false;
       partners[other] = one;
       return true;
     });
-  for (const one of left.keys()) place(one, new Set());
+  for (const one of left.keys()) augment(one, new Set());
   return left.map((_, one) => right[partners.indexOf(one)] ?? null);
 }

@@ -8,24 +8,24 @@ import type {
   TxnRequest,
   TxnResult,
 } from "../../../shared/wire/kv.ts";
-import type { Call, ClientRequest, ClientResult, Moment, Outcome } from "../history.ts";
+import type { Call, ClientRequest, ClientResult, EventTime, Outcome } from "../history.ts";
 
 /** Requests to the keyspace itself. */
 export type KvRequest = Extract<ClientRequest, { type: "range" | "put" | "deleteRange" | "txn" }>;
 export type KvResult = Extract<ClientResult, { type: "range" | "put" | "deleteRange" | "txn" }>;
 
 /** A call with an answer to go by. */
-export interface AnsweredCall extends Call {
-  readonly returned: Moment;
+export interface SuccessfulCall extends Call {
+  readonly returned: EventTime;
   readonly outcome: Extract<Outcome, { type: "answered" }>;
 }
 
-export interface AnsweredKvCall extends AnsweredCall {
+export interface SuccessfulKvCall extends SuccessfulCall {
   readonly request: KvRequest;
   readonly outcome: { readonly type: "answered"; readonly revision: number; readonly result: KvResult };
 }
 
-export function isAnswered(call: Call): call is AnsweredCall {
+export function isSuccessful(call: Call): call is SuccessfulCall {
   return call.outcome?.type === "answered" && call.returned !== null;
 }
 
@@ -42,8 +42,8 @@ export function isKvRequest(request: ClientRequest): request is KvRequest {
   return request.type === "range" || request.type === "put" || request.type === "deleteRange" || request.type === "txn";
 }
 
-export function isAnsweredKv(call: Call): call is AnsweredKvCall {
-  return isAnswered(call) && isKvRequest(call.request);
+export function isSuccessfulKv(call: Call): call is SuccessfulKvCall {
+  return isSuccessful(call) && isKvRequest(call.request);
 }
 
 /** Read from what its member happens to have: a range, or a transaction of nothing but such ranges. */
@@ -97,39 +97,39 @@ export function rangesOf(request: ClientRequest): RangeRequest[] {
 }
 
 /** Whether a range tells every living key in it, as it is now. */
-export function tellsAll({ revision, limit, countOnly, ...filters }: RangeRequest): boolean {
+export function returnsAllKeys({ revision, limit, countOnly, ...filters }: RangeRequest): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = filters;
   const bounds = [minModRevision, maxModRevision, minCreateRevision, maxCreateRevision];
   return revision <= 0 && limit <= 0 && !countOnly && bounds.every((bound) => bound === 0);
 }
 
 /** An operation that was made, and what came back. */
-export type MadeOp =
+export type ExecutedOp =
   | (Extract<RequestOp, { type: "range" }> & { readonly response: Extract<ResponseOp, { type: "range" }> })
   | (Extract<RequestOp, { type: "put" }> & { readonly response: Extract<ResponseOp, { type: "put" }> })
   | (Extract<RequestOp, { type: "deleteRange" }> & { readonly response: Extract<ResponseOp, { type: "deleteRange" }> });
 
 /** The operations that an answered call made, those of inner transactions too; answers that do not fit are left out. */
-export function madeOps({ request, outcome }: AnsweredKvCall): MadeOp[] {
+export function executedOps({ request, outcome }: SuccessfulKvCall): ExecutedOp[] {
   const { result, revision } = outcome;
-  if (request.type === "txn") return result.type === "txn" ? madeInTxn(request.request, result.result) : [];
+  if (request.type === "txn") return result.type === "txn" ? executedInTxn(request.request, result.result) : [];
   if (request.type !== result.type) return [];
-  return [{ ...request, response: { ...result, revision } } as MadeOp];
+  return [{ ...request, response: { ...result, revision } } as ExecutedOp];
 }
 
-function madeInTxn(txn: TxnRequest, result: TxnResult): MadeOp[] {
+function executedInTxn(txn: TxnRequest, result: TxnResult): ExecutedOp[] {
   const ops = result.succeeded ? txn.success : txn.failure;
-  return ops.flatMap((op, at): MadeOp[] => {
+  return ops.flatMap((op, at): ExecutedOp[] => {
     const response = result.responses[at];
     if (response === undefined || response.type !== op.type) return [];
-    if (op.type === "txn") return response.type === "txn" ? madeInTxn(op.request, response.result) : [];
-    return [{ ...op, response } as MadeOp];
+    if (op.type === "txn") return response.type === "txn" ? executedInTxn(op.request, response.result) : [];
+    return [{ ...op, response } as ExecutedOp];
   });
 }
 
 /** Visits all versions of keys that an answer tells, and whether with their values. */
-export function forEachKv(call: AnsweredKvCall, visit: (kv: KeyValue, hasValue: boolean) => void): void {
-  for (const op of madeOps(call)) {
+export function forEachKv(call: SuccessfulKvCall, visit: (kv: KeyValue, hasValue: boolean) => void): void {
+  for (const op of executedOps(call)) {
     switch (op.type) {
       case "range":
         for (const kv of op.response.result.kvs) visit(kv, !op.request.keysOnly);

@@ -6,7 +6,7 @@ import { ALL_KEYS, compare, put, read, remove, txn } from "./testing/requests.ts
 
 describe("narration", () => {
   it("tells requests", () => {
-    const told: [Parameters<typeof requestText>[0], string][] = [
+    const cases: [Parameters<typeof requestText>[0], string][] = [
       [put("a", "1", { lease: 5n, prevKv: true }), 'put "a"="1" lease 5 tell previous'],
       [put("a", "", { ignoreValue: true, ignoreLease: true }), 'put "a"=(same) same lease'],
       [
@@ -28,7 +28,7 @@ describe("narration", () => {
       [{ type: "leaseRevoke", id: 3n }, "revoke lease 3"],
       [{ type: "leaseKeepAlive", id: 3n }, "keep lease 3 alive"],
     ];
-    for (const [request, text] of told) assert.equal(requestText(request), text);
+    for (const [request, text] of cases) assert.equal(requestText(request), text);
   });
 
   it("tells calls in the order of their invocation, in columns", () => {
@@ -36,7 +36,7 @@ describe("narration", () => {
     const first = h.run(1, put("a", "1"));
     const later = h.invoke(12, read("a"));
     const lost = h.invoke(3, remove("a", { prevKv: true }));
-    h.lose(lost);
+    h.timeOut(lost);
     assert.deepEqual(callTable([lost, later, first]), [
       "ms                 call",
       '1 to 3  client 1   #1    put "a"="1"               -> revision 2',
@@ -49,8 +49,8 @@ describe("narration", () => {
     const [row] = alignedTable([["x".repeat(1_000)]]);
     assert.ok((row?.length ?? 0) < 200);
     const lines = Array.from({ length: 100 }, (_, at) => `line ${at}`);
-    const told = violation("a property", "something is wrong", lines).message.split("\n");
-    assert.equal(told.length, 30);
-    assert.equal(told.at(-1), "  (100 lines in all)");
+    const messageLines = violation("a property", "something is wrong", lines).message.split("\n");
+    assert.equal(messageLines.length, 30);
+    assert.equal(messageLines.at(-1), "  (100 lines in all)");
   });
 });

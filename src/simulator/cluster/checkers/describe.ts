@@ -19,7 +19,7 @@ export function callTable(calls: readonly Call[]): string[] {
   const rows = [...calls]
     .sort((a, b) => a.invoked.order - b.invoked.order)
     .map((call) => [
-      `${time(call.invoked.at)} to ${call.returned === null ? "-" : time(call.returned.at)}`,
+      `${formatTime(call.invoked.at)} to ${call.returned === null ? "-" : formatTime(call.returned.at)}`,
       `client ${call.client}`,
       `#${call.id}`,
       requestText(call.request),
@@ -30,10 +30,10 @@ export function callTable(calls: readonly Call[]): string[] {
 
 /** Columns of equal width, which are cut when they grow too wide. */
 export function alignedTable(rows: readonly (readonly string[])[]): string[] {
-  const cut = rows.map((row) => row.map((cell) => shortened(cell, MAX_COLUMN)));
+  const truncated = rows.map((row) => row.map((cell) => truncate(cell, MAX_COLUMN)));
   const widths: number[] = [];
-  for (const row of cut) row.forEach((cell, at) => (widths[at] = Math.max(widths[at] ?? 0, cell.length)));
-  return cut.map((row) =>
+  for (const row of truncated) row.forEach((cell, at) => (widths[at] = Math.max(widths[at] ?? 0, cell.length)));
+  return truncated.map((row) =>
     row
       .map((cell, at) => cell.padEnd(widths[at] ?? 0))
       .join("  ")
@@ -41,11 +41,11 @@ export function alignedTable(rows: readonly (readonly string[])[]): string[] {
   );
 }
 
-function shortened(text: string, length: number): string {
+function truncate(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length - 3)}...`;
 }
 
-function time(at: number): string {
+function formatTime(at: number): string {
   return String(Math.round(at * 1_000) / 1_000);
 }
 
@@ -176,5 +176,5 @@ export function kvText({ key, value, modRevision, createRevision, version, lease
 }
 
 export function quoted(text: string): string {
-  return JSON.stringify(shortened(text, 40));
+  return JSON.stringify(truncate(text, 40));
 }

@@ -1,27 +1,27 @@
 /** Revisions that calls without an answer, or ends of leases, may have taken: those that no change in an answer names. */
 import type { Call } from "../history.ts";
-import { type AnsweredCall, hasChanged, isAnswered, isSerializable } from "./client-calls.ts";
+import { hasChanged, isSerializable, isSuccessful, type SuccessfulCall } from "./client-calls.ts";
 import { FIRST_REVISION } from "./reference-store.ts";
 
 export class FreeRevisions {
   readonly #free: readonly number[];
-  readonly #ordered: readonly AnsweredCall[];
+  readonly #ordered: readonly SuccessfulCall[];
   readonly #before = new Map<Call, number>();
 
   constructor(calls: readonly Call[]) {
     // A renewal's header is what its member had before, a serializable read's what it happens to have.
     this.#ordered = calls
-      .filter(isAnswered)
+      .filter(isSuccessful)
       .filter(({ request }) => request.type !== "leaseKeepAlive" && !isSerializable(request));
-    const named = new Set<number>();
+    const claimed = new Set<number>();
     let newest = FIRST_REVISION;
     for (const { outcome } of this.#ordered) {
-      if (hasChanged(outcome.result)) named.add(outcome.revision);
+      if (hasChanged(outcome.result)) claimed.add(outcome.revision);
       newest = Math.max(newest, outcome.revision);
     }
     const free: number[] = [];
     for (let revision = FIRST_REVISION + 1; revision <= newest; revision++) {
-      if (!named.has(revision)) free.push(revision);
+      if (!claimed.has(revision)) free.push(revision);
     }
     this.#free = free;
   }

@@ -19,11 +19,11 @@ export interface Discrepancy {
 const SORT_FIELDS = ["key", "version", "createRevision", "modRevision", "value"] as const;
 
 /** Answers a range from the living keys of its interval, in order of key: etcd's order of filters, limit and sorting. */
-export function rangeResult(living: readonly KeyValue[], request: RangeRequest): RangeResult {
+export function rangeResult(liveKvs: readonly KeyValue[], request: RangeRequest): RangeResult {
   const { limit, sortOrder, keysOnly, countOnly } = request;
-  const count = living.length;
+  const count = liveKvs.length;
   if (countOnly) return { kvs: [], more: false, count, keysOnly };
-  let kvs = living.filter((kv) => passes(kv, request));
+  let kvs = liveKvs.filter((kv) => passesFilters(kv, request));
   // Without an order the limit, plus one, comes before sorting by target.
   if (limit > 0 && sortOrder === SortOrder.none && !isFiltered(request)) kvs = kvs.slice(0, limit + 1);
   const field = SORT_FIELDS[request.sortTarget] ?? "key";
@@ -42,7 +42,7 @@ function isFiltered(request: RangeRequest): boolean {
   return minModRevision !== 0 || maxModRevision !== 0 || minCreateRevision !== 0 || maxCreateRevision !== 0;
 }
 
-function passes({ modRevision, createRevision }: KeyValue, request: RangeRequest): boolean {
+function passesFilters({ modRevision, createRevision }: KeyValue, request: RangeRequest): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
   return (
     (maxModRevision === 0 || modRevision <= maxModRevision) &&
@@ -82,15 +82,15 @@ export function differenceOfLists(
   if (expected.length === actual.length && expected.every((kv, at) => isSame(kv, actual[at] as KeyValue, keysOnly))) {
     return null;
   }
-  const byKey = new Map(expected.map((kv) => [kv.key, kv]));
-  const told = new Map(actual.map((kv) => [kv.key, kv]));
+  const expectedByKey = new Map(expected.map((kv) => [kv.key, kv]));
+  const actualByKey = new Map(actual.map((kv) => [kv.key, kv]));
   const texts: string[] = [];
   const blamed: KeyRange[] = [];
-  for (const key of new Set([...byKey.keys(), ...told.keys()])) {
-    const should = byKey.get(key) ?? null;
-    const is = told.get(key) ?? null;
-    if (should !== null && is !== null && isSame(should, is, keysOnly)) continue;
-    texts.push(differenceText(key, should, is));
+  for (const key of new Set([...expectedByKey.keys(), ...actualByKey.keys()])) {
+    const expectedKv = expectedByKey.get(key) ?? null;
+    const actualKv = actualByKey.get(key) ?? null;
+    if (expectedKv !== null && actualKv !== null && isSame(expectedKv, actualKv, keysOnly)) continue;
+    texts.push(differenceText(key, expectedKv, actualKv));
     blamed.push({ key, rangeEnd: "" });
   }
   if (texts.length === 0) return { text: "keys are told twice or in a wrong order", blamed: [range] };
@@ -99,9 +99,9 @@ export function differenceOfLists(
 
 /** Says what is told of a key, and what it should be. */
 export function differenceText(key: ByteString, expected: KeyValue | null, actual: KeyValue | null): string {
-  const told = actual === null ? `no ${quoted(key)}` : kvText(actual);
-  const should = expected === null ? `there was no ${quoted(key)}` : `it was ${kvText(expected)}`;
-  return `${told} is told, but ${should}`;
+  const actualText = actual === null ? `no ${quoted(key)}` : kvText(actual);
+  const expectedText = expected === null ? `there was no ${quoted(key)}` : `it was ${kvText(expected)}`;
+  return `${actualText} is told, but ${expectedText}`;
 }
 
 export function isSame(a: KeyValue, b: KeyValue, keysOnly = false): boolean {

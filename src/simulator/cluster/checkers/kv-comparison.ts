@@ -5,15 +5,15 @@ import type { StoreView } from "./store-view.ts";
 /** Whether a comparison holds for all keys in its range; null: the view does not cover them. */
 function holds(view: StoreView, compare: Compare): boolean | null {
   if (!view.covers(compare)) return null;
-  const living = view.living(compare, null);
-  return living.length === 0 ? holdsFor(null, compare) : living.every((kv) => holdsFor(kv, compare));
+  const liveKvs = view.liveKvs(compare, null);
+  return liveKvs.length === 0 ? holdsFor(null, compare) : liveKvs.every((kv) => holdsFor(kv, compare));
 }
 
 /** The ways that a transaction may go: more than one where the view does not cover what is compared. */
-export function outcomes(view: StoreView, { compare }: TxnRequest): boolean[] {
-  const held = compare.map((one) => holds(view, one));
-  if (held.includes(false)) return [false];
-  return held.includes(null) ? [true, false] : [true];
+export function possibleBranches(view: StoreView, { compare }: TxnRequest): boolean[] {
+  const results = compare.map((one) => holds(view, one));
+  if (results.includes(false)) return [false];
+  return results.includes(null) ? [true, false] : [true];
 }
 
 function holdsFor(kv: KeyValue | null, compare: Compare): boolean {

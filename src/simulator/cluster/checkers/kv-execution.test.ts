@@ -9,15 +9,15 @@ import {
 } from "../../../server/state-machine/testing/arbitraries.ts";
 import { Model } from "../../../server/state-machine/testing/model.ts";
 import type { ResponseOp } from "../../../shared/wire/kv.ts";
-import type { Call, ClientResult, TrueChange } from "../history.ts";
-import { isAnsweredKv, type KvRequest } from "./client-calls.ts";
-import { type Execution, executeAnswered, possibleEffects } from "./kv-execution.ts";
-import { TrueStore } from "./reference-store.ts";
+import type { Call, ClientResult, CommittedChange } from "../history.ts";
+import { isSuccessfulKv, type KvRequest } from "./client-calls.ts";
+import { type Execution, executeSuccessful, possibleEffects } from "./kv-execution.ts";
+import { ReferenceStore } from "./reference-store.ts";
 import type { StoreView } from "./store-view.ts";
 import { ALL_KEYS, compare, put, read, remove, txn, version } from "./testing/requests.ts";
 
 /** `a` and `b` at revisions 2 and 3, `c` of 4 deleted at 5. */
-const CHANGES: TrueChange[] = [
+const CHANGES: CommittedChange[] = [
   [version("a", "1", 2)],
   [version("b", "2", 3)],
   [version("c", "3", 4)],
@@ -30,21 +30,21 @@ const CHANGES: TrueChange[] = [
   revokedLease: null,
 }));
 
-const STORE = new TrueStore({ changes: CHANGES, leases: [], compactions: [] });
+const STORE = new ReferenceStore({ changes: CHANGES, leases: [], compactions: [] });
 
 function execute(request: KvRequest, revision: number, result: ClientResult, view: StoreView): Execution {
   const call: Call = {
     id: 1,
     client: 1,
     member: 1n,
-    life: 1,
+    incarnation: 1,
     request,
     invoked: { at: 1, order: 1 },
     returned: { at: 2, order: 2 },
     outcome: { type: "answered", revision, result },
   };
-  assert.ok(isAnsweredKv(call));
-  return executeAnswered(view, call);
+  assert.ok(isSuccessfulKv(call));
+  return executeSuccessful(view, call);
 }
 
 function textOf(request: KvRequest, revision: number, result: ClientResult, view: StoreView = STORE.at(5)): string {
@@ -67,7 +67,7 @@ describe("the execution of an answered call", () => {
   });
 
   it("says what is wrong", () => {
-    const wrong: [KvRequest, number, ClientResult, RegExp][] = [
+    const cases: [KvRequest, number, ClientResult, RegExp][] = [
       [read("a"), 5, range([]), /no "a" is told, but it was "a"="1"@2/],
       [read("c"), 5, range([version("c", "3", 4)]), /but there was no "c"/],
       [read("a"), 5, range([version("a", "0", 2)]), /it was "a"="1"@2/],
@@ -83,7 +83,7 @@ describe("the execution of an answered call", () => {
       [remove("a", { prevKv: true }), 6, { type: "deleteRange", result: { deleted: 1, prevKvs: [] } }, /no "a" is/],
       [put("a", "9"), 6, range([a]), /answered with the result of a range/],
     ];
-    for (const [request, revision, result, text] of wrong) assert.match(textOf(request, revision, result), text);
+    for (const [request, revision, result, text] of cases) assert.match(textOf(request, revision, result), text);
   });
 
   it("judges transactions by their way and by inner headers", () => {
@@ -96,21 +96,21 @@ describe("the execution of an answered call", () => {
         result: { kvs: [version("x", "1", 6)], count: 1, more: false, keysOnly: false },
       },
     ];
-    const answer = (succeeded: boolean, all: readonly ResponseOp[]): ClientResult => ({
+    const txnResult = (succeeded: boolean, all: readonly ResponseOp[]): ClientResult => ({
       type: "txn",
       result: { succeeded, responses: all },
     });
-    assert.equal(textOf(request, 6, answer(true, responses([6, 6]))), "right");
-    assert.match(textOf(request, 6, answer(true, responses([5, 6]))), /has revision 5 in its header, but it was 6/);
-    assert.match(textOf(request, 5, answer(false, [])), /it failed with these answers.*version\("a"\) = 1/);
-    assert.match(textOf(request, 6, answer(true, responses([6, 6]).slice(1))), /it succeeded with these answers/);
+    assert.equal(textOf(request, 6, txnResult(true, responses([6, 6]))), "right");
+    assert.match(textOf(request, 6, txnResult(true, responses([5, 6]))), /has revision 5 in its header, but it was 6/);
+    assert.match(textOf(request, 5, txnResult(false, [])), /it failed with these answers.*version\("a"\) = 1/);
+    assert.match(textOf(request, 6, txnResult(true, responses([6, 6]).slice(1))), /it succeeded with these answers/);
   });
 
   it("takes from the answer what the view does not cover", () => {
     const partial: StoreView = {
-      living: (asked, revision) =>
+      liveKvs: (keyRange, revision) =>
         STORE.at(5)
-          .living(asked, revision)
+          .liveKvs(keyRange, revision)
           .filter(({ key }) => key !== "b"),
       covers: ({ key, rangeEnd }) => key !== "b" && rangeEnd === "",
     };
@@ -124,15 +124,15 @@ describe("the execution of an answered call", () => {
       textOf(remove("a", ALL_KEYS), 6, { type: "deleteRange", result: { deleted: 0, prevKvs: [] } }, partial),
       /0 keys/,
     );
-    const way = txn([compare("b", "version", { version: 9 })], [put("a", "9")]);
+    const conditionalPut = txn([compare("b", "version", { version: 9 })], [put("a", "9")]);
     const done: ClientResult = {
       type: "txn",
       result: { succeeded: true, responses: [{ type: "put", revision: 6, result: { prevKv: null } }] },
     };
-    assert.equal(textOf(way, 6, done, partial), "right");
-    assert.match(textOf(way, 6, done), /it succeeded/);
+    assert.equal(textOf(conditionalPut, 6, done, partial), "right");
+    assert.match(textOf(conditionalPut, 6, done), /it succeeded/);
     assert.deepEqual(
-      possibleEffects(partial, way, 6).map((changes) => changes.map(({ key }) => key)),
+      possibleEffects(partial, conditionalPut, 6).map((changes) => changes.map(({ key }) => key)),
       [["a"], []],
     );
   });
@@ -150,26 +150,26 @@ describe("the execution, beside a model of the keyspace", () => {
     fc.assert(
       fc.property(fc.array(request, { minLength: 1, maxLength: 25 }), (requests) => {
         const model = new Model();
-        const changes: TrueChange[] = [];
+        const changes: CommittedChange[] = [];
         for (const one of requests) {
-          const store = new TrueStore({ changes, leases: [], compactions: [] });
+          const store = new ReferenceStore({ changes, leases: [], compactions: [] });
           const before = model.revision;
           const length = model.changes.length;
-          const answer = apply(model, one);
-          if (answer === null) {
+          const response = apply(model, one);
+          if (response === null) {
             if (one.type === "put") assert.deepEqual(possibleEffects(store.at(before), one, before + 1), []);
             continue;
           }
-          const { discrepancy, changes: made } = execute(one, model.revision, answer, store.at(before));
+          const { discrepancy, changes: made } = execute(one, model.revision, response, store.at(before));
           assert.equal(discrepancy, null);
-          const wanted = model.changes.slice(length);
+          const expected = model.changes.slice(length);
           assert.deepEqual(
             made.map(({ key, kv }) => kv ?? key),
-            wanted.map(({ deleted, ...kv }) => (deleted ? kv.key : kv)),
+            expected.map(({ deleted, ...kv }) => (deleted ? kv.key : kv)),
           );
           assert.deepEqual(possibleEffects(store.at(before), one, before + 1)[0], made);
-          if (wanted.length === 0) continue;
-          const events = wanted.map(({ deleted, ...kv }) => ({
+          if (expected.length === 0) continue;
+          const events = expected.map(({ deleted, ...kv }) => ({
             type: deleted ? ("delete" as const) : ("put" as const),
             kv,
             prevKv: null,

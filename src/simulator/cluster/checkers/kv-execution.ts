@@ -16,7 +16,7 @@ import type {
   TxnRequest,
   TxnResult,
 } from "../../../shared/wire/kv.ts";
-import { type AnsweredKvCall, hasChanged, type KvRequest } from "./client-calls.ts";
+import { hasChanged, type KvRequest, type SuccessfulKvCall } from "./client-calls.ts";
 import { compareText, quoted } from "./describe.ts";
 import { isInRange, type KeyRange } from "./key-range.ts";
 import {
@@ -27,7 +27,7 @@ import {
   isSameOrNone,
   rangeResult,
 } from "./key-values.ts";
-import { outcomes } from "./kv-comparison.ts";
+import { possibleBranches } from "./kv-comparison.ts";
 import type { StoreView } from "./store-view.ts";
 
 /** A key as a call leaves it; null: deleted. Those that the view does not cover are not among them. */
@@ -51,7 +51,7 @@ interface Plan {
 type PlannedOp = Exclude<RequestOp, { type: "txn" }> | { readonly type: "txn"; readonly plan: Plan };
 
 /** Carries out a call that was answered, which made its changes, if any, at the revision in its answer. */
-export function executeAnswered(view: StoreView, { request, outcome }: AnsweredKvCall): Execution {
+export function executeSuccessful(view: StoreView, { request, outcome }: SuccessfulKvCall): Execution {
   const { revision, result } = outcome;
   if (request.type !== result.type) {
     const text = `a ${request.type} was answered with the result of a ${result.type}`;
@@ -60,9 +60,9 @@ export function executeAnswered(view: StoreView, { request, outcome }: AnsweredK
   const execution = new Executor(view, revision, hasChanged(result) ? revision - 1 : revision);
   if (request.type === "txn") {
     const actual = (result as { readonly result: TxnResult }).result;
-    const possible = plans(view, request.request);
-    const plan = possible.find((candidate) => agrees(candidate, actual));
-    if (plan === undefined) return { changes: [], discrepancy: wrongWay(request.request, actual) };
+    const possible = possiblePlans(view, request.request);
+    const plan = possible.find((candidate) => matchesResult(candidate, actual));
+    if (plan === undefined) return { changes: [], discrepancy: wrongBranch(request.request, actual) };
     execution.runTxn(plan, actual);
   } else {
     execution.run(request, { ...result, revision });
@@ -72,38 +72,38 @@ export function executeAnswered(view: StoreView, { request, outcome }: AnsweredK
 
 /** All that a call without an answer could do at a revision; nothing, if it would have been refused. */
 export function possibleEffects(view: StoreView, request: KvRequest, revision: number): (readonly KeyChange[])[] {
-  const ways: readonly PlannedOp[] =
-    request.type === "txn" ? plans(view, request.request).map((plan) => ({ type: "txn", plan })) : [request];
-  return ways.flatMap((way) => {
+  const alternatives: readonly PlannedOp[] =
+    request.type === "txn" ? possiblePlans(view, request.request).map((plan) => ({ type: "txn", plan })) : [request];
+  return alternatives.flatMap((alternative) => {
     const execution = new Executor(view, revision, revision - 1);
-    execution.run(way, null);
+    execution.run(alternative, null);
     return execution.discrepancy === null ? [execution.changes] : [];
   });
 }
 
 /** All comparisons, also those of inner transactions, are made on the store as it was before. */
-function plans(view: StoreView, txn: TxnRequest): Plan[] {
-  return outcomes(view, txn).flatMap((succeeded) => {
+function possiblePlans(view: StoreView, txn: TxnRequest): Plan[] {
+  return possibleBranches(view, txn).flatMap((succeeded) => {
     let lists: PlannedOp[][] = [[]];
     for (const op of succeeded ? txn.success : txn.failure) {
-      const ways: PlannedOp[] =
-        op.type === "txn" ? plans(view, op.request).map((plan) => ({ type: "txn", plan })) : [op];
-      lists = lists.flatMap((list) => ways.map((way) => [...list, way]));
+      const alternatives: PlannedOp[] =
+        op.type === "txn" ? possiblePlans(view, op.request).map((plan) => ({ type: "txn", plan })) : [op];
+      lists = lists.flatMap((list) => alternatives.map((alternative) => [...list, alternative]));
     }
     return lists.map((ops) => ({ succeeded, ops }));
   });
 }
 
-function agrees(plan: Plan, { succeeded, responses }: TxnResult): boolean {
+function matchesResult(plan: Plan, { succeeded, responses }: TxnResult): boolean {
   if (plan.succeeded !== succeeded || plan.ops.length !== responses.length) return false;
   return plan.ops.every((op, at) => {
     const response = responses[at] as ResponseOp;
     if (op.type !== "txn") return op.type === response.type;
-    return response.type === "txn" && agrees(op.plan, response.result);
+    return response.type === "txn" && matchesResult(op.plan, response.result);
   });
 }
 
-function wrongWay(txn: TxnRequest, { succeeded }: TxnResult): Discrepancy {
+function wrongBranch(txn: TxnRequest, { succeeded }: TxnResult): Discrepancy {
   const compares = comparesOf(txn);
   const text = `it ${succeeded ? "succeeded" : "failed"} with these answers, which does not follow from ${
     compares.map(compareText).join(", ") || "having no comparison"
@@ -153,7 +153,7 @@ class Executor implements Execution {
     }
     if (response !== null && response.revision !== this.#headerRevision) {
       const text = `a ${op.type} has revision ${response.revision} in its header, but it was ${this.#headerRevision}`;
-      this.#complain({ text, blamed: [] });
+      this.#report({ text, blamed: [] });
     }
   }
 
@@ -164,16 +164,16 @@ class Executor implements Execution {
   #range(request: RangeRequest, actual: Extract<ResponseOp, { type: "range" }>["result"] | null): void {
     if (request.revision > this.#revisionBefore) {
       const text = `a range at revision ${request.revision} must be refused, for it was only ${this.#revisionBefore}`;
-      this.#complain({ text, blamed: [] });
+      this.#report({ text, blamed: [] });
     }
     if (actual === null) return;
-    const living = request.revision > 0 ? this.#view.living(request, request.revision) : this.#living(request);
+    const liveKvs = request.revision > 0 ? this.#view.liveKvs(request, request.revision) : this.#liveKvs(request);
     if (this.#view.covers(request)) {
-      this.#complain(differenceOfRanges(rangeResult(living, request), actual, request));
+      this.#report(differenceOfRanges(rangeResult(liveKvs, request), actual, request));
     } else if (request.limit <= 0 && !request.countOnly) {
-      const expected = rangeResult(living, request);
+      const expected = rangeResult(liveKvs, request);
       const known = actual.kvs.filter(({ key }) => this.#covers(key));
-      this.#complain(differenceOfLists(expected.kvs, known, request, request.keysOnly));
+      this.#report(differenceOfLists(expected.kvs, known, request, request.keysOnly));
     }
   }
 
@@ -183,17 +183,17 @@ class Executor implements Execution {
     if (!this.#covers(key)) return;
     const range = { key, rangeEnd: "" };
     // Asked of the store as it was before the whole transaction.
-    if ((request.ignoreValue || request.ignoreLease) && this.#view.living(range, null).length === 0) {
+    if ((request.ignoreValue || request.ignoreLease) && this.#view.liveKvs(range, null).length === 0) {
       const text = `a put that keeps what ${quoted(key)} has must be refused, for there was no such key`;
-      this.#complain({ text, blamed: [range] });
+      this.#report({ text, blamed: [range] });
       return;
     }
-    const previous = this.#living(range)[0] ?? null;
-    const told = actual?.prevKv ?? null;
-    const wanted = request.prevKv ? previous : null;
-    if (actual !== null && !isSameOrNone(told, wanted)) {
-      const text = `as the previous version ${differenceText(key, wanted, told)}`;
-      this.#complain({ text, blamed: [range] });
+    const previous = this.#liveKvs(range)[0] ?? null;
+    const actualPrevKv = actual?.prevKv ?? null;
+    const expectedPrevKv = request.prevKv ? previous : null;
+    if (actual !== null && !isSameOrNone(actualPrevKv, expectedPrevKv)) {
+      const text = `as the previous version ${differenceText(key, expectedPrevKv, actualPrevKv)}`;
+      this.#report({ text, blamed: [range] });
     }
     this.#change(key, {
       key,
@@ -206,29 +206,29 @@ class Executor implements Execution {
   }
 
   #delete(request: DeleteRangeRequest, actual: Extract<ResponseOp, { type: "deleteRange" }>["result"] | null): void {
-    const gone = this.#living(request);
-    for (const { key } of gone) this.#change(key, null);
+    const deletedKvs = this.#liveKvs(request);
+    for (const { key } of deletedKvs) this.#change(key, null);
     if (actual === null) return;
     if (actual.deleted > 0) this.#headerRevision = this.#revision;
-    const told = actual.prevKvs.filter(({ key }) => this.#covers(key));
-    this.#complain(differenceOfLists(request.prevKv ? gone : [], told, request));
+    const actualPrevKvs = actual.prevKvs.filter(({ key }) => this.#covers(key));
+    this.#report(differenceOfLists(request.prevKv ? deletedKvs : [], actualPrevKvs, request));
     const isCovered = this.#view.covers(request);
-    if (actual.deleted === gone.length || (!isCovered && actual.deleted > gone.length)) return;
-    const keys = gone.map(({ key }) => quoted(key)).join(", ");
-    const text = `${actual.deleted} keys are told to be deleted, but there were ${gone.length}${keys && `: ${keys}`}`;
-    this.#complain({ text, blamed: [request] });
+    if (actual.deleted === deletedKvs.length || (!isCovered && actual.deleted > deletedKvs.length)) return;
+    const keys = deletedKvs.map(({ key }) => quoted(key)).join(", ");
+    const text = `${actual.deleted} keys are told to be deleted, but there were ${deletedKvs.length}${keys && `: ${keys}`}`;
+    this.#report({ text, blamed: [request] });
   }
 
   #covers(key: ByteString): boolean {
     return this.#view.covers({ key, rangeEnd: "" });
   }
 
-  #living(range: KeyRange): readonly KeyValue[] {
-    const before = this.#view.living(range, null);
+  #liveKvs(range: KeyRange): readonly KeyValue[] {
+    const before = this.#view.liveKvs(range, null);
     if (this.#changed.size === 0) return before;
-    const living = before.filter(({ key }) => !this.#changed.has(key));
-    for (const [key, kv] of this.#changed) if (kv !== null && isInRange(key, range)) living.push(kv);
-    return living.sort((a, b) => (a.key < b.key ? -1 : 1));
+    const liveKvs = before.filter(({ key }) => !this.#changed.has(key));
+    for (const [key, kv] of this.#changed) if (kv !== null && isInRange(key, range)) liveKvs.push(kv);
+    return liveKvs.sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 
   #change(key: ByteString, kv: KeyValue | null): void {
@@ -237,7 +237,7 @@ class Executor implements Execution {
     this.#headerRevision = this.#revision;
   }
 
-  #complain(discrepancy: Discrepancy | null): void {
+  #report(discrepancy: Discrepancy | null): void {
     this.discrepancy ??= discrepancy;
   }
 }

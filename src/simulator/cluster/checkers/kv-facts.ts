@@ -4,7 +4,7 @@
  * already, not only where the answer comes.
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
-import { type AnsweredKvCall, forEachKv } from "./client-calls.ts";
+import { forEachKv, type SuccessfulKvCall } from "./client-calls.ts";
 import { callText, kvText, quoted } from "./describe.ts";
 import type { KvScope } from "./kv-scope.ts";
 
@@ -16,7 +16,7 @@ export interface Fact {
   readonly version: number;
   /** Null: not told. */
   readonly value: ByteString | null;
-  readonly witness: AnsweredKvCall;
+  readonly witness: SuccessfulKvCall;
 }
 
 export class KvFacts {
@@ -24,14 +24,14 @@ export class KvFacts {
   readonly #facts: readonly Fact[][];
   readonly #byRevision = new Map<number, Fact[]>();
   /** The first two answers that contradict each other, and how; null: none do. */
-  contradiction: { readonly calls: readonly AnsweredKvCall[]; readonly text: string } | null = null;
+  contradiction: { readonly calls: readonly SuccessfulKvCall[]; readonly text: string } | null = null;
 
   /** Gathers what answered calls say of the keys in a scope. */
-  constructor(calls: readonly AnsweredKvCall[], scope: KvScope) {
+  constructor(calls: readonly SuccessfulKvCall[], scope: KvScope) {
     const found = scope.keys.map(() => new Map<number, Fact>());
     for (const call of calls) {
       forEachKv(call, (kv, hasValue) => {
-        const seen = found[scope.placeOf(kv.key)];
+        const seen = found[scope.indexOf(kv.key)];
         if (seen !== undefined) this.#add(seen, kv, hasValue, call);
       });
     }
@@ -44,15 +44,15 @@ export class KvFacts {
   }
 
   /** A version says what it is, and when the key's life began. */
-  #add(seen: Map<number, Fact>, kv: KeyValue, hasValue: boolean, witness: AnsweredKvCall): void {
+  #add(seen: Map<number, Fact>, kv: KeyValue, hasValue: boolean, witness: SuccessfulKvCall): void {
     const { key, createRevision, modRevision, version } = kv;
     const value = hasValue ? kv.value : null;
-    this.#say(seen, { key, revision: modRevision, createRevision, version, value, witness });
+    this.#record(seen, { key, revision: modRevision, createRevision, version, value, witness });
     if (modRevision === createRevision || seen.has(createRevision)) return;
-    this.#say(seen, { key, revision: createRevision, createRevision, version: 1, value: null, witness });
+    this.#record(seen, { key, revision: createRevision, createRevision, version: 1, value: null, witness });
   }
 
-  #say(seen: Map<number, Fact>, fact: Fact): void {
+  #record(seen: Map<number, Fact>, fact: Fact): void {
     const known = seen.get(fact.revision);
     if (known !== undefined && !agree(known, fact)) {
       const text = contradictionText(known, fact);
@@ -62,8 +62,8 @@ export class KvFacts {
   }
 
   /** The first version of the key at a place after a revision. */
-  next(place: number, revision: number): Fact | null {
-    const facts = this.#facts[place] ?? [];
+  next(keyIndex: number, revision: number): Fact | null {
+    const facts = this.#facts[keyIndex] ?? [];
     let low = 0;
     let high = facts.length;
     while (low < high) {
@@ -90,7 +90,7 @@ export function refutation(kv: KeyValue | null, revision: number, next: Fact | n
 }
 
 /** Whether a version is what was seen. */
-export function fits({ createRevision, version, value }: Fact, kv: KeyValue | null): boolean {
+export function matchesFact({ createRevision, version, value }: Fact, kv: KeyValue | null): boolean {
   if (kv === null) return false;
   return kv.createRevision === createRevision && kv.version === version && (value === null || kv.value === value);
 }

@@ -26,12 +26,12 @@
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { Call } from "../history.ts";
-import { type AnsweredKvCall, isAnsweredKv, rangesOf } from "./client-calls.ts";
+import { isSuccessfulKv, rangesOf, type SuccessfulKvCall } from "./client-calls.ts";
 import { kvText, quoted } from "./describe.ts";
 import { FreeRevisions } from "./free-revisions.ts";
 import type { KeyRange } from "./key-range.ts";
-import { executeAnswered, type KeyChange, possibleEffects } from "./kv-execution.ts";
-import { factText, fits, KvFacts, refutation } from "./kv-facts.ts";
+import { executeSuccessful, type KeyChange, possibleEffects } from "./kv-execution.ts";
+import { factText, KvFacts, matchesFact, refutation } from "./kv-facts.ts";
 import { isChange, type KvCall, KvProfiles } from "./kv-profiles.ts";
 import type { KvScope } from "./kv-scope.ts";
 import type { Model, Parts, Step } from "./linearization-search.ts";
@@ -42,25 +42,25 @@ import type { StoreView } from "./store-view.ts";
 interface Version {
   readonly revision: number;
   /** Id of the call that wrote it. */
-  readonly by: number;
+  readonly writerId: number;
   /** Null: deleted. */
   readonly kv: KeyValue | null;
   readonly older: Version | null;
 }
 
 /** A call without an answer, and the revision it is taken to have. */
-interface Taken {
+interface Assignment {
   readonly revision: number;
   readonly call: KvCall;
-  readonly before: Taken | null;
+  readonly before: Assignment | null;
 }
 
 export interface KvState {
   /** How many answered calls were made. */
-  readonly answered: number;
+  readonly successfulCount: number;
   /** The newest version of each key in the scope. */
   readonly newest: readonly (Version | null)[];
-  readonly taken: Taken | null;
+  readonly assignments: Assignment | null;
 }
 
 export class KvModel implements Model<KvState, KvCall> {
@@ -70,11 +70,11 @@ export class KvModel implements Model<KvState, KvCall> {
   readonly #scope: KvScope;
   readonly #profiles: KvProfiles;
   /** Answered calls by their place. */
-  readonly #ranked: readonly AnsweredKvCall[];
-  readonly #given: ReadonlyMap<Call, number>;
-  readonly #slots: FreeRevisions;
+  readonly #ranked: readonly SuccessfulKvCall[];
+  readonly #revisionHints: ReadonlyMap<Call, number>;
+  readonly #freeRevisions: FreeRevisions;
   readonly #named: NamedRevisions;
-  readonly #readsThePast: boolean;
+  readonly #hasHistoricalReads: boolean;
 
   /**
    * @param all all calls of the history
@@ -88,18 +88,18 @@ export class KvModel implements Model<KvState, KvCall> {
     revisions: ReadonlyMap<Call, number> = new Map(),
   ) {
     this.#scope = scope;
-    this.#given = revisions;
+    this.#revisionHints = revisions;
     this.#profiles = new KvProfiles(calls, scope, revisions);
     this.#ranked = this.#profiles.ranked;
     this.facts = new KvFacts(this.#ranked, scope);
-    this.#slots = new FreeRevisions(all);
+    this.#freeRevisions = new FreeRevisions(all);
     this.#named = new NamedRevisions(
       calls.map(({ request }) => request),
       scope,
     );
     this.resources = 1n << BigInt(scope.keys.length);
-    this.#readsThePast = calls.some(({ request }) => rangesOf(request).some(({ revision }) => revision > 0));
-    this.initial = { answered: 0, newest: scope.keys.map(() => null), taken: null };
+    this.#hasHistoricalReads = calls.some(({ request }) => rangesOf(request).some(({ revision }) => revision > 0));
+    this.initial = { successfulCount: 0, newest: scope.keys.map(() => null), assignments: null };
   }
 
   rank(call: KvCall): number {
@@ -119,62 +119,62 @@ export class KvModel implements Model<KvState, KvCall> {
   }
 
   step(state: KvState, call: KvCall): Step<KvState, KvCall> {
-    return isAnsweredKv(call) ? this.#answered(state, call) : this.#unanswered(state, call);
+    return isSuccessfulKv(call) ? this.#stepSuccessful(state, call) : this.#stepUnknown(state, call);
   }
 
   /** The newest versions and the revisions used up; all that was, if old revisions are read. */
-  key({ newest, taken }: KvState): string {
+  key({ newest, assignments }: KvState): string {
     const used: string[] = [];
-    for (let one = taken; one !== null; one = one.before) {
-      used.push(this.#readsThePast ? `${one.revision}#${one.call.id}` : String(one.revision));
+    for (let one = assignments; one !== null; one = one.before) {
+      used.push(this.#hasHistoricalReads ? `${one.revision}#${one.call.id}` : String(one.revision));
     }
     let key = used.sort().join();
     for (const version of newest) {
       key += ";";
       if (version === null) continue;
-      key += `${version.revision} ${version.by}`;
+      key += `${version.revision} ${version.writerId}`;
       if (version.kv !== null) key += ` ${version.kv.createRevision} ${version.kv.version}`;
     }
     return key;
   }
 
-  #answered(state: KvState, call: AnsweredKvCall): Step<KvState, KvCall> {
+  #stepSuccessful(state: KvState, call: SuccessfulKvCall): Step<KvState, KvCall> {
     const { revision } = call.outcome;
-    const least = isChange(call) ? FIRST_REVISION + 1 : FIRST_REVISION;
-    if (revision < least) return refuse(0n, `an empty store is at revision ${FIRST_REVISION} already`);
-    const before = this.#ranked[state.answered - 1];
+    const minRevision = isChange(call) ? FIRST_REVISION + 1 : FIRST_REVISION;
+    if (revision < minRevision) return refuse(0n, `an empty store is at revision ${FIRST_REVISION} already`);
+    const before = this.#ranked[state.successfulCount - 1];
     if (isChange(call) && before !== undefined && isChange(before) && before.outcome.revision === revision) {
       return refuse(0n, `revision ${revision} is that of call #${before.id}`, before);
     }
-    const missing = this.#missing(state, call, isChange(call) ? revision - 1 : revision);
+    const missing = this.#checkMissingVersion(state, call, isChange(call) ? revision - 1 : revision);
     if (missing !== null) return missing;
-    const { changes, discrepancy } = executeAnswered(this.#view(state), call);
+    const { changes, discrepancy } = executeSuccessful(this.#view(state), call);
     if (discrepancy !== null) return refuse(this.#scope.parts(discrepancy.blamed), discrepancy.text);
     const written = this.#write(state.newest, changes, revision, call.id);
     if ("reason" in written) return written;
-    return accept({ answered: state.answered + 1, newest: written, taken: state.taken });
+    return accept({ successfulCount: state.successfulCount + 1, newest: written, assignments: state.assignments });
   }
 
   /** Tries each revision that is free for the call. */
-  #unanswered(state: KvState, call: KvCall): Step<KvState, KvCall> {
+  #stepUnknown(state: KvState, call: KvCall): Step<KvState, KvCall> {
     const { after, last, blocked } = this.#window(state, call);
     const states: KvState[] = [];
     const spares: KvState[] = [];
     let conflict = blocked;
     let reason = `there is no free revision for it between ${after} and ${last + 1}`;
     /** The last one tried, of those that nobody could tell from the next. */
-    let tried = Number.POSITIVE_INFINITY;
+    let groupStart = Number.POSITIVE_INFINITY;
     for (const revision of this.#candidates(call, after, last)) {
-      const holder = takenAt(state, revision);
+      const holder = callAssignedTo(state, revision);
       if (holder !== null) {
         conflict |= this.changes(holder) | this.resources;
         continue;
       }
       const isSeen = this.facts.at(revision).length > 0;
-      const { places } = this.#profiles.of(call);
-      const isSpare = !isSeen && tried <= revision && !this.#named.isAnyBetween(places, tried, revision);
-      if (!isSpare) tried = isSeen ? Number.POSITIVE_INFINITY : revision;
-      const step = this.#unansweredAt(state, call, revision);
+      const { keyIndexes } = this.#profiles.of(call);
+      const isSpare = !isSeen && groupStart <= revision && !this.#named.isAnyBetween(keyIndexes, groupStart, revision);
+      if (!isSpare) groupStart = isSeen ? Number.POSITIVE_INFINITY : revision;
+      const step = this.#stepUnknownAt(state, call, revision);
       (isSpare ? spares : states).push(...step.states);
       conflict |= step.conflict;
       if (step.reason !== "") ({ reason } = step);
@@ -185,13 +185,13 @@ export class KvModel implements Model<KvState, KvCall> {
   /** Revisions between which a call without an answer must be, and what else keeps it there. */
   #window(state: KvState, call: KvCall): { after: number; last: number; blocked: Parts } {
     const { touches } = this.#profiles.of(call);
-    const first = Math.max(this.#slots.before(call), this.#lastTouched(state, touches));
-    const next = this.#ranked[state.answered];
+    const first = Math.max(this.#freeRevisions.before(call), this.#lastTouched(state, touches));
+    const next = this.#ranked[state.successfulCount];
     // After the last answer, nothing could tell.
     const last = next === undefined ? first : isChange(next) ? next.outcome.revision - 1 : next.outcome.revision;
     let after = first;
     let blocked = 0n;
-    for (let one = state.taken; one !== null; one = one.before) {
+    for (let one = state.assignments; one !== null; one = one.before) {
       if (one.revision <= first || (this.touches(one.call) & touches) === 0n) continue;
       after = Math.max(after, one.revision);
       blocked |= this.changes(one.call) | this.resources;
@@ -200,15 +200,15 @@ export class KvModel implements Model<KvState, KvCall> {
   }
 
   #candidates(call: KvCall, after: number, last: number): readonly number[] {
-    const free = this.#slots.between(after, last);
-    const given = this.#given.get(call);
-    return given === undefined ? free : free.filter((revision) => revision === given);
+    const free = this.#freeRevisions.between(after, last);
+    const hint = this.#revisionHints.get(call);
+    return hint === undefined ? free : free.filter((revision) => revision === hint);
   }
 
   /** What a call without an answer may leave behind at a revision. */
-  #unansweredAt(state: KvState, call: KvCall, revision: number): Step<KvState, KvCall> {
+  #stepUnknownAt(state: KvState, call: KvCall, revision: number): Step<KvState, KvCall> {
     const { depends } = this.#profiles.of(call);
-    const missing = this.#missing(state, call, revision - 1);
+    const missing = this.#checkMissingVersion(state, call, revision - 1);
     if (missing !== null) return missing;
     const seen = this.facts.at(revision);
     const states: KvState[] = [];
@@ -225,8 +225,8 @@ export class KvModel implements Model<KvState, KvCall> {
         conflict |= written.conflict | depends;
         ({ reason } = written);
       } else {
-        const taken = { revision, call, before: state.taken };
-        states.push({ answered: state.answered, newest: written, taken });
+        const assignments = { revision, call, before: state.assignments };
+        states.push({ successfulCount: state.successfulCount, newest: written, assignments });
       }
     }
     if (states.length > 0 || reason !== "") return { states, conflict, reason };
@@ -234,17 +234,17 @@ export class KvModel implements Model<KvState, KvCall> {
   }
 
   /** The revision of the last answered call that touched some parts. */
-  #lastTouched({ answered }: KvState, parts: Parts): number {
-    for (let at = answered - 1; at >= 0; at--) {
-      const call = this.#ranked[at] as AnsweredKvCall;
+  #lastTouched({ successfulCount }: KvState, parts: Parts): number {
+    for (let at = successfulCount - 1; at >= 0; at--) {
+      const call = this.#ranked[at] as SuccessfulKvCall;
       if ((this.touches(call) & parts) !== 0n) return call.outcome.revision;
     }
     return FIRST_REVISION;
   }
 
   /** A version of a key that a call touches that was seen, but has not been written by a revision. */
-  #missing({ newest }: KvState, call: KvCall, upTo: number): Step<KvState, KvCall> | null {
-    for (const at of this.#profiles.of(call).places) {
+  #checkMissingVersion({ newest }: KvState, call: KvCall, upTo: number): Step<KvState, KvCall> | null {
+    for (const at of this.#profiles.of(call).keyIndexes) {
       const fact = this.facts.next(at, newest[at]?.revision ?? 0);
       if (fact === null || fact.revision > upTo) continue;
       return refuse(1n << BigInt(at), `${factText(fact)}, but nothing in this order has written it`, fact.witness);
@@ -257,18 +257,18 @@ export class KvModel implements Model<KvState, KvCall> {
     newest: readonly (Version | null)[],
     changes: readonly KeyChange[],
     revision: number,
-    by: number,
+    writerId: number,
   ): readonly (Version | null)[] | Step<KvState, KvCall> {
     if (changes.length === 0) return newest;
     const written = newest.slice();
     for (const { key, kv } of changes) {
-      const at = this.#scope.placeOf(key);
-      written[at] = { revision, by, kv, older: written[at] ?? null };
+      const at = this.#scope.indexOf(key);
+      written[at] = { revision, writerId, kv, older: written[at] ?? null };
     }
     for (const { key } of changes) {
-      const at = this.#scope.placeOf(key);
+      const at = this.#scope.indexOf(key);
       const seen = this.facts.at(revision).find((fact) => fact.key === key);
-      if (seen !== undefined && !changes.some((change) => change.key === key && fits(seen, change.kv))) {
+      if (seen !== undefined && !changes.some((change) => change.key === key && matchesFact(seen, change.kv))) {
         return refuse(1n << BigInt(at), `${factText(seen)}, but this writes ${changeText(changes, key)}`, seen.witness);
       }
       const next = this.facts.next(at, revision);
@@ -282,15 +282,15 @@ export class KvModel implements Model<KvState, KvCall> {
     const scope = this.#scope;
     return {
       covers: (range) => scope.covers(range),
-      living(range: KeyRange, revision: number | null): readonly KeyValue[] {
-        const living: KeyValue[] = [];
-        const { from, to } = scope.places(range);
+      liveKvs(range: KeyRange, revision: number | null): readonly KeyValue[] {
+        const liveKvs: KeyValue[] = [];
+        const { from, to } = scope.indexRange(range);
         for (let at = from; at < to; at++) {
           let version = newest[at] ?? null;
           while (revision !== null && version !== null && version.revision > revision) version = version.older;
-          if (version !== null && version.kv !== null) living.push(version.kv);
+          if (version !== null && version.kv !== null) liveKvs.push(version.kv);
         }
-        return living;
+        return liveKvs;
       },
     };
   }
@@ -304,8 +304,8 @@ function refuse(conflict: Parts, reason: string, witness?: KvCall): Step<KvState
   return { states: [], conflict, reason, ...(witness && { witness }) };
 }
 
-function takenAt({ taken }: KvState, revision: number): KvCall | null {
-  for (let one = taken; one !== null; one = one.before) if (one.revision === revision) return one.call;
+function callAssignedTo({ assignments }: KvState, revision: number): KvCall | null {
+  for (let one = assignments; one !== null; one = one.before) if (one.revision === revision) return one.call;
   return null;
 }
 

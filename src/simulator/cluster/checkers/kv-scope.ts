@@ -4,7 +4,7 @@
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Call } from "../history.ts";
-import { forEachKv, isAnsweredKv, isKvRequest, type KvRequest, visitCompares, visitOps } from "./client-calls.ts";
+import { forEachKv, isKvRequest, isSuccessfulKv, type KvRequest, visitCompares, visitOps } from "./client-calls.ts";
 import { isInRange, type KeyRange, lowerBound } from "./key-range.ts";
 import type { Parts } from "./linearization-search.ts";
 
@@ -14,9 +14,9 @@ const LEASE_PREFIX = "lease/";
 export class KvScope {
   /** In order; a key's place is its part of the state. */
   readonly keys: readonly ByteString[];
-  readonly #places = new Map<ByteString, number>();
+  readonly #indexes = new Map<ByteString, number>();
   readonly #leased: readonly ByteString[];
-  readonly #belowPlace: readonly Parts[];
+  readonly #masksBelow: readonly Parts[];
 
   constructor(calls: readonly Call[]) {
     const all = new Set<ByteString>();
@@ -28,13 +28,13 @@ export class KvScope {
         all.add(op.request.key);
         if (op.request.lease !== 0n) leased.add(op.request.key);
       });
-      if (isAnsweredKv(call)) forEachKv(call, ({ key }) => all.add(key));
+      if (isSuccessfulKv(call)) forEachKv(call, ({ key }) => all.add(key));
     }
     for (const key of all) if (key.startsWith(LEASE_PREFIX)) leased.add(key);
     this.keys = [...all].filter((key) => !leased.has(key)).sort();
-    this.keys.forEach((key, at) => this.#places.set(key, at));
+    this.keys.forEach((key, at) => this.#indexes.set(key, at));
     this.#leased = [...leased].sort();
-    this.#belowPlace = Array.from({ length: this.keys.length + 1 }, (_, place) => (1n << BigInt(place)) - 1n);
+    this.#masksBelow = Array.from({ length: this.keys.length + 1 }, (_, index) => (1n << BigInt(index)) - 1n);
   }
 
   /** Whether there is no key on a lease in a range. */
@@ -44,15 +44,15 @@ export class KvScope {
   }
 
   /** -1: not in the scope. */
-  placeOf(key: ByteString): number {
-    return this.#places.get(key) ?? -1;
+  indexOf(key: ByteString): number {
+    return this.#indexes.get(key) ?? -1;
   }
 
   /** Places of the first key in a range, and behind the last. */
-  places(range: KeyRange): { from: number; to: number } {
+  indexRange(range: KeyRange): { from: number; to: number } {
     if (range.rangeEnd === "") {
-      const place = this.placeOf(range.key);
-      return place < 0 ? { from: 0, to: 0 } : { from: place, to: place + 1 };
+      const index = this.indexOf(range.key);
+      return index < 0 ? { from: 0, to: 0 } : { from: index, to: index + 1 };
     }
     const from = lowerBound(this.keys, range.key);
     if (range.rangeEnd === "\0") return { from, to: this.keys.length };
@@ -67,13 +67,13 @@ export class KvScope {
   }
 
   #parts(range: KeyRange): Parts {
-    const { from, to } = this.places(range);
+    const { from, to } = this.indexRange(range);
     return from === to ? 0n : this.#below(to) ^ this.#below(from);
   }
 
   /** All places before one. */
-  #below(place: number): Parts {
-    return this.#belowPlace[place] ?? 0n;
+  #below(index: number): Parts {
+    return this.#masksBelow[index] ?? 0n;
   }
 
   /** The keys that a request has to do with. */
@@ -81,9 +81,9 @@ export class KvScope {
     let reads = 0n;
     let changes = 0n;
     let depends = 0n;
-    let isWithin = true;
+    let isWithinScope = true;
     const visit = (range: KeyRange): Parts => {
-      isWithin &&= this.covers(range);
+      isWithinScope &&= this.covers(range);
       return this.#parts(range);
     };
     visitOps(request, (op) => {
@@ -93,7 +93,7 @@ export class KvScope {
     visitCompares(request, (compare) => {
       depends |= visit(compare);
     });
-    return { reads, changes, depends, isWithin };
+    return { reads, changes, depends, isWithinScope };
   }
 }
 
@@ -105,5 +105,5 @@ export interface Footprint {
   /** What its comparisons look at: these decide which way it goes. */
   readonly depends: Parts;
   /** It has nothing to do with keys on leases. */
-  readonly isWithin: boolean;
+  readonly isWithinScope: boolean;
 }

@@ -7,10 +7,10 @@
  * ends soon after: a cluster without a leader keeps all leases.
  */
 import type { LeaseId } from "../../../shared/wire/kv.ts";
-import type { History, HistoryChecker, TrueLease, Truth, Violation } from "../history.ts";
-import { type AnsweredCall, isAnswered, isRefused } from "./client-calls.ts";
+import type { CommittedLease, History, HistoryChecker, ReferenceHistory, Violation } from "../history.ts";
+import { isRefused, isSuccessful, type SuccessfulCall } from "./client-calls.ts";
 import { callTable, callText, quoted, violation } from "./describe.ts";
-import { checkSightings } from "./lease-reads.ts";
+import { checkLeaseReads } from "./lease-reads.ts";
 import { Attachments, LeaseTerms } from "./lease-terms.ts";
 
 const NAME = "lease safety";
@@ -20,32 +20,32 @@ const ROUNDING_MS = 0.001;
 export const leaseSafety: HistoryChecker = {
   name: NAME,
   source: "etcd docs, API guarantees: lease APIs; Gray and Cheriton 1989",
-  check(history, truth) {
-    const terms = new LeaseTerms(truth);
+  check(history, reference) {
+    const terms = new LeaseTerms(reference);
     return (
-      checkKeysEnd(truth, terms) ??
-      checkAnswers(history, terms) ??
-      checkNotEarly(history, truth) ??
-      checkSightings(NAME, history, truth, terms)
+      checkAttachedKeys(reference, terms) ??
+      checkResponses(history, terms) ??
+      checkNotEarly(history, reference) ??
+      checkLeaseReads(NAME, history, reference, terms)
     );
   },
 };
 
 /** A lease takes exactly its keys along, in one revision, and none is put on it before its grant or after its end. */
-function checkKeysEnd(truth: Truth, terms: LeaseTerms): Violation | null {
+function checkAttachedKeys(reference: ReferenceHistory, terms: LeaseTerms): Violation | null {
   const attachments = new Attachments();
-  const ends = new Map<number, LeaseId[]>();
-  for (const { id, revokedRevision } of truth.leases) {
-    if (revokedRevision !== null) ends.set(revokedRevision, [...(ends.get(revokedRevision) ?? []), id]);
+  const revocations = new Map<number, LeaseId[]>();
+  for (const { id, revokedRevision } of reference.leases) {
+    if (revokedRevision !== null) revocations.set(revokedRevision, [...(revocations.get(revokedRevision) ?? []), id]);
   }
-  for (const change of truth.changes) {
+  for (const change of reference.changes) {
     const { revision, events, revokedLease } = change;
     const { left, taken } = attachments.wronglyDeleted(change);
     if (left.length > 0) {
-      return violation(NAME, `lease ${revokedLease} ended at revision ${revision}, but left ${names(left)} behind`);
+      return violation(NAME, `lease ${revokedLease} ended at revision ${revision}, but left ${quoteKeys(left)} behind`);
     }
     if (taken.length > 0) {
-      const sentence = `lease ${revokedLease} ended at revision ${revision} and changed ${names(taken)}, not on it`;
+      const sentence = `lease ${revokedLease} ended at revision ${revision} and changed ${quoteKeys(taken)}, not on it`;
       return violation(NAME, sentence);
     }
     if (revokedLease !== null && terms.endedAt(revokedLease, revision) === null) {
@@ -64,10 +64,10 @@ function checkKeysEnd(truth: Truth, terms: LeaseTerms): Violation | null {
         return violation(NAME, `${sentence}, at ${term.revokedRevision}`);
       }
     }
-    for (const id of ends.get(revision) ?? []) {
+    for (const id of revocations.get(revision) ?? []) {
       const left = attachments.keysOn(id);
       if (left.length > 0) {
-        return violation(NAME, `lease ${id} ended at revision ${revision}, but ${names(left)} still hung on it`);
+        return violation(NAME, `lease ${id} ended at revision ${revision}, but ${quoteKeys(left)} still hung on it`);
       }
     }
   }
@@ -75,16 +75,17 @@ function checkKeysEnd(truth: Truth, terms: LeaseTerms): Violation | null {
 }
 
 /** Grants, revocations and renewals that were acknowledged are true. */
-function checkAnswers({ calls }: History, terms: LeaseTerms): Violation | null {
+function checkResponses({ calls }: History, terms: LeaseTerms): Violation | null {
   for (const call of calls) {
-    if (!isAnswered(call)) continue;
-    const wrong = wrongAnswer(call, terms);
-    if (wrong !== null) return violation(NAME, `${callText(call)} was acknowledged, but ${wrong}`, callTable([call]));
+    if (!isSuccessful(call)) continue;
+    const problem = checkResponse(call, terms);
+    if (problem !== null)
+      return violation(NAME, `${callText(call)} was acknowledged, but ${problem}`, callTable([call]));
   }
   return null;
 }
 
-function wrongAnswer({ request, outcome, invoked, returned }: AnsweredCall, terms: LeaseTerms): string | null {
+function checkResponse({ request, outcome, invoked, returned }: SuccessfulCall, terms: LeaseTerms): string | null {
   const { result } = outcome;
   if (request.type === "leaseGrant" && result.type === "leaseGrant") {
     const term = terms.of(request.id).find(({ granted }) => isBetween(granted.order, invoked.order, returned.order));
@@ -98,8 +99,10 @@ function wrongAnswer({ request, outcome, invoked, returned }: AnsweredCall, term
   if (request.type === "leaseKeepAlive" && result.type === "leaseKeepAlive") {
     const alive = terms.of(request.id).filter(({ granted }) => granted.order < returned.order);
     if (result.ttl <= 0) {
-      const whole = alive.find((term) => term.granted.order < invoked.order && !endedBefore(term, returned.order));
-      return whole === undefined ? null : "the lease was alive all the time";
+      const aliveThroughout = alive.find(
+        (term) => term.granted.order < invoked.order && !endedBefore(term, returned.order),
+      );
+      return aliveThroughout === undefined ? null : "the lease was alive all the time";
     }
     return alive.some((term) => !endedBefore(term, invoked.order)) ? null : "the lease had ended before it was asked";
   }
@@ -107,8 +110,8 @@ function wrongAnswer({ request, outcome, invoked, returned }: AnsweredCall, term
 }
 
 /** No lease expires while its holder may count on it. */
-function checkNotEarly(history: History, truth: Truth): Violation | null {
-  for (const lease of truth.leases) {
+function checkNotEarly(history: History, reference: ReferenceHistory): Violation | null {
+  for (const lease of reference.leases) {
     const { revoked } = lease;
     if (revoked === null || revokedByClient(history, lease, revoked.order)) continue;
     const renewal = lastRenewal(history, lease, revoked.order);
@@ -124,22 +127,22 @@ function checkNotEarly(history: History, truth: Truth): Violation | null {
 }
 
 /** Whether a client may have ended the lease. */
-function revokedByClient({ calls }: History, { id, granted }: TrueLease, end: number): boolean {
+function revokedByClient({ calls }: History, { id, granted }: CommittedLease, end: number): boolean {
   return calls.some(
     (call) =>
       call.request.type === "leaseRevoke" &&
       call.request.id === id &&
       call.invoked.order < end &&
-      (call.returned === null || call.returned.order > granted.order || !isAnswered(call)) &&
+      (call.returned === null || call.returned.order > granted.order || !isSuccessful(call)) &&
       !isRefused(call),
   );
 }
 
 /** The renewal that was asked for last before the end, of those that were promised time. */
-function lastRenewal({ calls }: History, { id, granted }: TrueLease, end: number): AnsweredCall | null {
-  let last: AnsweredCall | null = null;
+function lastRenewal({ calls }: History, { id, granted }: CommittedLease, end: number): SuccessfulCall | null {
+  let last: SuccessfulCall | null = null;
   for (const call of calls) {
-    if (!isAnswered(call) || call.outcome.result.type !== "leaseKeepAlive" || call.outcome.result.ttl <= 0) continue;
+    if (!isSuccessful(call) || call.outcome.result.type !== "leaseKeepAlive" || call.outcome.result.ttl <= 0) continue;
     if (call.request.type !== "leaseKeepAlive" || call.request.id !== id) continue;
     if (call.invoked.order > end || call.returned.order < granted.order) continue;
     if (last === null || call.invoked.order > last.invoked.order) last = call;
@@ -147,7 +150,7 @@ function lastRenewal({ calls }: History, { id, granted }: TrueLease, end: number
   return last;
 }
 
-function endedBefore({ revoked }: TrueLease, order: number): boolean {
+function endedBefore({ revoked }: CommittedLease, order: number): boolean {
   return revoked !== null && revoked.order < order;
 }
 
@@ -155,6 +158,6 @@ function isBetween(order: number, from: number, to: number): boolean {
   return order > from && order < to;
 }
 
-function names(keys: readonly string[]): string {
+function quoteKeys(keys: readonly string[]): string {
   return keys.map(quoted).join(", ");
 }

@@ -1,12 +1,12 @@
 /** The leases there truly were, and which keys hung on each when it ended. */
 import type { ByteString, LeaseId, WatchEvent } from "../../../shared/wire/kv.ts";
-import type { Moment, TrueChange, TrueLease, Truth } from "../history.ts";
+import type { CommittedChange, CommittedLease, EventTime, ReferenceHistory } from "../history.ts";
 
 /** From a grant to the revocation; an id may be granted again later. */
 export class LeaseTerms {
-  readonly #terms = new Map<LeaseId, TrueLease[]>();
+  readonly #terms = new Map<LeaseId, CommittedLease[]>();
 
-  constructor({ leases }: Truth) {
+  constructor({ leases }: ReferenceHistory) {
     for (const lease of leases) {
       const terms = this.#terms.get(lease.id) ?? [];
       terms.push(lease);
@@ -15,17 +15,17 @@ export class LeaseTerms {
     for (const terms of this.#terms.values()) terms.sort((a, b) => a.granted.order - b.granted.order);
   }
 
-  of(id: LeaseId): readonly TrueLease[] {
+  of(id: LeaseId): readonly CommittedLease[] {
     return this.#terms.get(id) ?? [];
   }
 
   /** The one that had been granted last by a moment. */
-  at(id: LeaseId, { order }: Moment): TrueLease | null {
+  at(id: LeaseId, { order }: EventTime): CommittedLease | null {
     return this.of(id).findLast(({ granted }) => granted.order <= order) ?? null;
   }
 
   /** The one whose end a revision is. */
-  endedAt(id: LeaseId, revision: number): TrueLease | null {
+  endedAt(id: LeaseId, revision: number): CommittedLease | null {
     return this.of(id).find(({ revokedRevision }) => revokedRevision === revision) ?? null;
   }
 }
@@ -48,7 +48,7 @@ export class Attachments {
   }
 
   /** Keys that the end of a lease left behind, or took along though they were not on it. */
-  wronglyDeleted({ events, revokedLease }: TrueChange): { left: ByteString[]; taken: ByteString[] } {
+  wronglyDeleted({ events, revokedLease }: CommittedChange): { left: ByteString[]; taken: ByteString[] } {
     if (revokedLease === null) return { left: [], taken: [] };
     const keys = this.keysOn(revokedLease);
     const deleted = events.filter(({ type }) => type === "delete").map(({ kv }) => kv.key);

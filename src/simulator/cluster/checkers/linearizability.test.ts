@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { Call, ClientResult } from "../history.ts";
-import { isAnswered, isAnsweredKv, isKvRequest, isSerializable, isUnknown, mayWrite } from "./client-calls.ts";
+import { isKvRequest, isSerializable, isSuccessful, isSuccessfulKv, isUnknown, mayWrite } from "./client-calls.ts";
 import { KvModel } from "./kv-model.ts";
 import type { KvCall } from "./kv-profiles.ts";
 import { KvScope } from "./kv-scope.ts";
@@ -10,7 +10,7 @@ import { linearizability } from "./linearizability.ts";
 import { findLinearization } from "./linearization-search.ts";
 import { existsOrder } from "./testing/exhaustive-search.ts";
 import { HistoryBuilder } from "./testing/history-builder.ts";
-import { answerMutations, subtleMutations } from "./testing/mutations.ts";
+import { responseMutations, subtleMutations } from "./testing/mutations.ts";
 import { type RandomHistory, randomHistory } from "./testing/random-history.ts";
 import { ALL_KEYS, compare, put, read, remove, txn, version } from "./testing/requests.ts";
 
@@ -18,7 +18,7 @@ import { ALL_KEYS, compare, put, read, remove, txn, version } from "./testing/re
 const SMALL_HISTORIES = 1_500;
 
 function check(builder: HistoryBuilder): string {
-  return linearizability.check(builder.history, builder.truth)?.message ?? "fine";
+  return linearizability.check(builder.history, builder.reference)?.message ?? "fine";
 }
 
 const PUT_DONE: ClientResult = { type: "put", result: { prevKv: null } };
@@ -59,8 +59,8 @@ describe("linearizability: histories that are", () => {
     const h = new HistoryBuilder();
     h.run(1, put("a", "1"));
     const late = h.invoke(2, remove("a"));
-    h.lose(late);
-    h.lose(h.invoke(3, put("a", "3")));
+    h.timeOut(late);
+    h.timeOut(h.invoke(3, put("a", "3")));
     h.run(1, read("a"));
     h.perform(late);
     h.run(1, read("a"));
@@ -73,7 +73,7 @@ describe("linearizability: histories that are", () => {
     h.run(1, put("a", "1"));
     const unseen = h.invoke(2, put("a", "2"));
     h.perform(unseen);
-    h.lose(unseen);
+    h.timeOut(unseen);
     h.run(1, put("a", "3"));
     const { outcome } = h.run(1, read("a"));
     assert.ok(outcome?.type === "answered" && outcome.result.type === "range");
@@ -90,8 +90,8 @@ describe("linearizability: histories that are", () => {
     ];
     h.perform(first);
     h.perform(second);
-    h.lose(first);
-    h.lose(second);
+    h.timeOut(first);
+    h.timeOut(second);
     h.run(1, read("a"));
     assert.equal(check(h), "fine");
   });
@@ -103,7 +103,7 @@ describe("linearizability: histories that are", () => {
     h.run(1, put("lock", "1", { lease: 7n }));
     h.run(2, put("a", "1"));
     h.run(2, read("a", ALL_KEYS));
-    h.end(7n);
+    h.endLease(7n);
     h.run(2, read("a", ALL_KEYS));
     h.run(2, txn([compare("lock", "version")], [put("a", "2")], [put("a", "3")]));
     h.run(2, remove("a", ALL_KEYS));
@@ -121,7 +121,7 @@ describe("linearizability: histories that are", () => {
 
   it("serializable reads of anything", () => {
     const h = new HistoryBuilder();
-    h.pretend(1, read("a", { serializable: true }), 99, range([version("a", "?", 98)]));
+    h.fakeCall(1, read("a", { serializable: true }), 99, range([version("a", "?", 98)]));
     assert.equal(check(h), "fine");
   });
 });
@@ -137,19 +137,19 @@ describe("linearizability: histories that are not", () => {
 
   const cases: Record<string, [(h: HistoryBuilder) => void, RegExp]> = {
     "a stale read": [
-      (h) => h.pretend(2, read("a"), 4, range([version("a", "1", 2)])),
+      (h) => h.fakeCall(2, read("a"), 4, range([version("a", "1", 2)])),
       /"a"="1"@2 .* is told, but it was "a"="3"@4/,
     ],
     "a stale read that admits it": [
-      (h) => h.pretend(2, read("a"), 3, range([version("a", "1", 2)])),
+      (h) => h.fakeCall(2, read("a"), 3, range([version("a", "1", 2)])),
       /had returned before it was invoked/,
     ],
     "a value that was not written": [
-      (h) => h.pretend(2, read("a"), 4, range([version("a", "x", 4, { createRevision: 2, version: 2 })])),
+      (h) => h.fakeCall(2, read("a"), 4, range([version("a", "x", 4, { createRevision: 2, version: 2 })])),
       /contradict|this writes/,
     ],
     "a revision that is too small": [
-      (h) => h.pretend(2, put("c", "4"), 3, PUT_DONE),
+      (h) => h.fakeCall(2, put("c", "4"), 3, PUT_DONE),
       /is that of call #2|returned before/,
     ],
     "a revision given twice": [
@@ -159,48 +159,48 @@ describe("linearizability: histories that are not", () => {
       },
       /revision 5 is that of call #4/,
     ],
-    "a lost write": [(h) => h.pretend(2, read("b"), 4, range([])), /no "b" is told, but it was "b"="2"@3/],
+    "a lost write": [(h) => h.fakeCall(2, read("b"), 4, range([])), /no "b" is told, but it was "b"="2"@3/],
     "a write that was refused": [
       (h) => {
         h.return(h.invoke(2, put("c", "4")), { type: "refused", code: 8, message: "no space" });
-        h.pretend(1, read("c"), 5, range([version("c", "4", 5)]));
+        h.fakeCall(1, read("c"), 5, range([version("c", "4", 5)]));
       },
       /nothing in this order has written it/,
     ],
     "an unknown write seen twice at different revisions": [
       (h) => {
-        h.lose(h.invoke(2, put("c", "4")));
-        h.pretend(1, read("c"), 5, range([version("c", "4", 5)]));
-        h.pretend(1, read("c"), 6, range([version("c", "4", 6, { createRevision: 5, version: 2 })]));
+        h.timeOut(h.invoke(2, put("c", "4")));
+        h.fakeCall(1, read("c"), 5, range([version("c", "4", 5)]));
+        h.fakeCall(1, read("c"), 6, range([version("c", "4", 6, { createRevision: 5, version: 2 })]));
       },
       /#\d+ saw "c"="4"@6/,
     ],
     "an unknown write that was seen and then not": [
       (h) => {
-        h.lose(h.invoke(2, put("c", "4")));
-        h.pretend(1, read("c"), 5, range([version("c", "4", 5)]));
-        h.pretend(3, read("c"), 5, range([]));
+        h.timeOut(h.invoke(2, put("c", "4")));
+        h.fakeCall(1, read("c"), 5, range([version("c", "4", 5)]));
+        h.fakeCall(3, read("c"), 5, range([]));
       },
       /no "c" is told/,
     ],
     "an unknown write seen before it was asked for": [
       (h) => {
-        h.pretend(1, read("c"), 5, range([version("c", "4", 5)]));
-        h.lose(h.invoke(2, put("c", "4")));
+        h.fakeCall(1, read("c"), 5, range([version("c", "4", 5)]));
+        h.timeOut(h.invoke(2, put("c", "4")));
       },
       /nothing in this order has written it/,
     ],
     "two unknown deletions where only one revision is free": [
       (h) => {
-        h.lose(h.invoke(2, remove("a")));
-        h.lose(h.invoke(3, remove("b")));
-        h.pretend(1, read("a", ALL_KEYS), 5, range([]));
+        h.timeOut(h.invoke(2, remove("a")));
+        h.timeOut(h.invoke(3, remove("b")));
+        h.fakeCall(1, read("a", ALL_KEYS), 5, range([]));
       },
       /fits into no order/,
     ],
     "a transaction that went the wrong way": [
       (h) =>
-        h.pretend(2, txn([compare("a", "version", { version: 2 })], [], [put("a", "9")]), 5, {
+        h.fakeCall(2, txn([compare("a", "version", { version: 2 })], [], [put("a", "9")]), 5, {
           type: "txn",
           result: { succeeded: false, responses: [{ type: "put", revision: 5, result: { prevKv: null } }] },
         }),
@@ -208,7 +208,7 @@ describe("linearizability: histories that are not", () => {
     ],
     "a transaction that shows half of another": [
       (h) => {
-        h.pretend(1, txn([], [put("x", "1"), put("y", "1")]), 5, {
+        h.fakeCall(1, txn([], [put("x", "1"), put("y", "1")]), 5, {
           type: "txn",
           result: {
             succeeded: true,
@@ -218,16 +218,16 @@ describe("linearizability: histories that are not", () => {
             ],
           },
         });
-        h.pretend(2, read("x", { rangeEnd: "z" }), 5, range([version("x", "1", 5)]));
+        h.fakeCall(2, read("x", { rangeEnd: "z" }), 5, range([version("x", "1", 5)]));
       },
       /no "y" is told/,
     ],
     "a read of the past that differs from it": [
       (h) =>
-        h.pretend(2, read("a", { revision: 3 }), 4, range([version("a", "3", 4, { createRevision: 2, version: 2 })])),
+        h.fakeCall(2, read("a", { revision: 3 }), 4, range([version("a", "3", 4, { createRevision: 2, version: 2 })])),
       /it was "a"="1"@2/,
     ],
-    "a read of the future": [(h) => h.pretend(2, read("a", { revision: 9 }), 4, range([])), /must be refused/],
+    "a read of the future": [(h) => h.fakeCall(2, read("a", { revision: 9 }), 4, range([])), /must be refused/],
     "a read of what a compaction had taken": [
       (h) => {
         h.run(1, { type: "compact", revision: 3 });
@@ -255,8 +255,8 @@ describe("linearizability: histories that are not", () => {
     ],
     "answers that contradict each other": [
       (h) => {
-        h.lose(h.invoke(2, txn([], [put("c", "4")])));
-        h.lose(h.invoke(3, txn([], [put("c", "5")])));
+        h.timeOut(h.invoke(2, txn([], [put("c", "4")])));
+        h.timeOut(h.invoke(3, txn([], [put("c", "5")])));
         const one = h.invoke(1, read("c"));
         const other = h.invoke(4, read("c"));
         h.return(one, { type: "answered", revision: 5, result: range([version("c", "4", 5)]) });
@@ -265,17 +265,17 @@ describe("linearizability: histories that are not", () => {
       /contradict each other/,
     ],
   };
-  for (const [name, [spoil, message]] of Object.entries(cases)) {
+  for (const [name, [corrupt, message]] of Object.entries(cases)) {
     it(name, () => {
       const h = withPuts();
-      spoil(h);
+      corrupt(h);
       assert.match(check(h), message);
     });
   }
 
   it("takes a refusal for a compaction that may have happened", () => {
     const h = withPuts();
-    h.lose(h.invoke(1, { type: "compact", revision: 3 }));
+    h.timeOut(h.invoke(1, { type: "compact", revision: 3 }));
     const refusal = {
       type: "refused",
       code: 11,
@@ -290,8 +290,8 @@ describe("linearizability: histories that are not", () => {
   it("tells the calls around it and why no order will do", () => {
     const h = withPuts();
     for (let n = 0; n < 50; n++) h.run(3, put(`other${n}`, "x"));
-    h.lose(h.invoke(2, put("a", "lost")));
-    h.pretend(4, read("a"), 54, range([version("a", "1", 2)]));
+    h.timeOut(h.invoke(2, put("a", "lost")));
+    h.fakeCall(4, read("a"), 54, range([version("a", "1", 2)]));
     const lines = check(h).split("\n");
     assert.ok(lines.length <= 31, `${lines.length} lines`);
     assert.match(lines[0] ?? "", /^call #55 \(client 4: read "a"\) has an answer that fits into no order/);
@@ -309,26 +309,31 @@ describe("linearizability: histories that are not", () => {
 describe("linearizability, by chance", () => {
   it("finds an order of histories that have one", () => {
     for (let seed = 1; seed <= 60; seed++) {
-      const { history, truth } = randomHistory({ seed, calls: 250, keys: 1 + (seed % 12), unknown: 0.02 * (seed % 6) });
-      assert.equal(linearizability.check(history, truth)?.message, undefined, `seed ${seed}`);
+      const { history, reference } = randomHistory({
+        seed,
+        calls: 250,
+        keys: 1 + (seed % 12),
+        unknown: 0.02 * (seed % 6),
+      });
+      assert.equal(linearizability.check(history, reference)?.message, undefined, `seed ${seed}`);
     }
   });
 
   it("takes the log's word for what hundreds of calls without an answer have done, if that is right", () => {
     for (let seed = 1; seed <= 5; seed++) {
-      const { history, truth } = randomHistory({ seed, calls: 1_500, keys: 4, unknown: 0.4 });
-      assert.equal(linearizability.check(history, truth)?.message, undefined, `seed ${seed}`);
+      const { history, reference } = randomHistory({ seed, calls: 1_500, keys: 4, unknown: 0.4 });
+      assert.equal(linearizability.check(history, reference)?.message, undefined, `seed ${seed}`);
     }
   });
 
   it("finds one thing that was changed in them", () => {
-    for (const [name, mutate] of Object.entries(answerMutations)) {
+    for (const [name, mutate] of Object.entries(responseMutations)) {
       let found = 0;
       for (let seed = 1; seed <= 15; seed++) {
         const mutated = mutate(randomHistory({ seed, calls: 150, keys: 6, isRich: false }), new SeededRandom(seed));
         if (mutated === null) continue;
         found += 1;
-        const violation = linearizability.check(mutated.history, mutated.truth);
+        const violation = linearizability.check(mutated.history, mutated.reference);
         assert.notEqual(violation, null, `${name} was not seen in seed ${seed}`);
         assert.ok((violation?.message.split("\n").length ?? 0) <= 31);
       }
@@ -340,7 +345,7 @@ describe("linearizability, by chance", () => {
     const counts = { yes: 0, no: 0 };
     for (let seed = 1; seed <= SMALL_HISTORIES; seed++) {
       const random = new SeededRandom(seed);
-      const whole = randomHistory({
+      const original = randomHistory({
         seed,
         calls: 4 + random.below(5),
         clients: 4,
@@ -348,11 +353,11 @@ describe("linearizability, by chance", () => {
         unknown: 0.3,
         isRich: false,
       });
-      const { history, truth } = spoiled(whole, random);
+      const { history, reference } = mutateRandomly(original, random);
       const expected = existsOrder(history.calls);
       counts[expected ? "yes" : "no"] += 1;
       // Without a log to take hints from, too: then all is left to the search.
-      for (const log of [truth, { ...truth, changes: [] }]) {
+      for (const log of [reference, { ...reference, changes: [] }]) {
         const violation = linearizability.check(history, log);
         assert.equal(violation === null, expected, `seed ${seed}: ${violation?.message}`);
       }
@@ -367,12 +372,12 @@ describe("linearizability, by chance", () => {
       (call): call is KvCall =>
         isKvRequest(call.request) &&
         !isSerializable(call.request) &&
-        (isAnsweredKv(call) || (isUnknown(call) && mayWrite(call.request))),
+        (isSuccessfulKv(call) || (isUnknown(call) && mayWrite(call.request))),
     );
     const operations = ordered.map((call) => ({
       call,
       invoked: call.invoked.order,
-      returned: isAnswered(call) ? call.returned.order : null,
+      returned: isSuccessful(call) ? call.returned.order : null,
     }));
     const verdict = findLinearization(new KvModel(calls, scope, ordered), operations, 2 * calls.length);
     assert.equal(verdict.type, "linearizable");
@@ -380,9 +385,9 @@ describe("linearizability, by chance", () => {
 });
 
 /** By none, one or several mutations. */
-function spoiled(whole: RandomHistory, random: SeededRandom): RandomHistory {
-  const mutations = [...Object.values(answerMutations), ...subtleMutations];
-  let history = whole;
+function mutateRandomly(original: RandomHistory, random: SeededRandom): RandomHistory {
+  const mutations = [...Object.values(responseMutations), ...subtleMutations];
+  let history = original;
   for (let count = random.below(6); count > 0; count--) {
     history = mutations[random.below(mutations.length)]?.(history, random) ?? history;
   }

@@ -3,16 +3,16 @@
  * answered? Serializable reads are not part of this (`session-guarantees.ts`), nor are keys on leases, which end without
  * a call (`lease-safety.ts`): what is told of those is passed over.
  */
-import type { Call, HistoryChecker, Truth, Violation } from "../history.ts";
+import type { Call, HistoryChecker, ReferenceHistory, Violation } from "../history.ts";
 import { attribute } from "./attribution.ts";
-import { hasChanged, isAnswered, isKvRequest, isSerializable, isUnknown, mayWrite } from "./client-calls.ts";
+import { hasChanged, isKvRequest, isSerializable, isSuccessful, isUnknown, mayWrite } from "./client-calls.ts";
 import { checkCompactedReads } from "./compacted-reads.ts";
 import { callTable, callText, violation } from "./describe.ts";
 import { KvModel } from "./kv-model.ts";
 import type { KvCall } from "./kv-profiles.ts";
 import { KvScope } from "./kv-scope.ts";
 import { type Attempt, findLinearization } from "./linearization-search.ts";
-import { FIRST_REVISION, TrueStore } from "./reference-store.ts";
+import { FIRST_REVISION, ReferenceStore } from "./reference-store.ts";
 
 const NAME = "linearizability";
 /** Steps of the search before it gives up, a second or two: to rule out all orders of many calls may take any number. */
@@ -24,8 +24,8 @@ const MAX_ORDERS = 10;
 export const linearizability: HistoryChecker = {
   name: NAME,
   source: "Herlihy and Wing 1990; the search: Wing and Gong 1993, Lowe 2017",
-  check({ calls }, truth) {
-    return checkCompactedReads(NAME, calls, truth) ?? checkOrder(calls, truth);
+  check({ calls }, reference) {
+    return checkCompactedReads(NAME, calls, reference) ?? checkOrder(calls, reference);
   },
 };
 
@@ -33,31 +33,31 @@ export const linearizability: HistoryChecker = {
  * Tries the order of the log first: who made which of its changes is taken from there as a hint, and the model has the
  * last word. Only if that order is wrong, all others are searched for one that is right.
  */
-function checkOrder(all: readonly Call[], truth: Truth): Violation | null {
+function checkOrder(all: readonly Call[], reference: ReferenceHistory): Violation | null {
   const scope = new KvScope(all);
   const calls = all.filter((call): call is KvCall => isInModel(call, scope));
-  const revisions = revisionsInLog(calls, truth);
+  const revisions = revisionsInLog(calls, reference);
   const hinted = new KvModel(all, scope, calls, revisions);
   const { contradiction } = hinted.facts;
   if (contradiction !== null) return violation(NAME, contradiction.text, callTable(contradiction.calls));
-  const placed = calls.filter((call) => isAnswered(call) || revisions.has(call));
-  const ofLog = findLinearization(
+  const positioned = calls.filter((call) => isSuccessful(call) || revisions.has(call));
+  const logOrderVerdict = findLinearization(
     hinted,
-    placed.map((call) => ({
+    positioned.map((call) => ({
       call,
       invoked: call.invoked.order,
-      returned: isAnswered(call) ? call.returned.order : Number.POSITIVE_INFINITY,
+      returned: isSuccessful(call) ? call.returned.order : Number.POSITIVE_INFINITY,
     })),
     MAX_STEPS,
   );
-  if (ofLog.type === "linearizable") return null;
+  if (logOrderVerdict.type === "linearizable") return null;
   const model = new KvModel(all, scope, calls);
   const verdict = findLinearization(
     model,
     calls.map((call) => ({
       call,
       invoked: call.invoked.order,
-      returned: isAnswered(call) ? call.returned.order : null,
+      returned: isSuccessful(call) ? call.returned.order : null,
     })),
     MAX_STEPS,
   );
@@ -65,26 +65,26 @@ function checkOrder(all: readonly Call[], truth: Truth): Violation | null {
   if (verdict.type === "impossible") {
     return counterExample(model, "fits into no order", verdict.order, verdict.attempts);
   }
-  const judgement = `does not fit into the order of the log, nor into any other that was found in ${MAX_STEPS} steps`;
-  return counterExample(hinted, judgement, ofLog.order, ofLog.attempts);
+  const conclusion = `does not fit into the order of the log, nor into any other that was found in ${MAX_STEPS} steps`;
+  return counterExample(hinted, conclusion, logOrderVerdict.order, logOrderVerdict.attempts);
 }
 
 /** What calls without an answer have made, as it seems, before the last answer that could tell. */
-function revisionsInLog(calls: readonly KvCall[], truth: Truth): Map<Call, number> {
-  const answered = new Set<number>();
+function revisionsInLog(calls: readonly KvCall[], reference: ReferenceHistory): Map<Call, number> {
+  const claimed = new Set<number>();
   let newest = FIRST_REVISION;
   for (const call of calls) {
-    if (!isAnswered(call)) continue;
+    if (!isSuccessful(call)) continue;
     const { revision, result } = call.outcome;
-    if (hasChanged(result)) answered.add(revision);
+    if (hasChanged(result)) claimed.add(revision);
     newest = Math.max(newest, revision);
   }
-  const open = truth.changes.filter(
-    ({ revision, revokedLease }) => revokedLease === null && revision <= newest && !answered.has(revision),
+  const unattributed = reference.changes.filter(
+    ({ revision, revokedLease }) => revokedLease === null && revision <= newest && !claimed.has(revision),
   );
   const revisions = new Map<Call, number>();
-  for (const [at, call] of attribute(open, calls, new TrueStore(truth)).entries()) {
-    const change = open[at];
+  for (const [at, call] of attribute(unattributed, calls, new ReferenceStore(reference)).entries()) {
+    const change = unattributed[at];
     if (call !== null && change !== undefined) revisions.set(call, change.revision);
   }
   return revisions;
@@ -93,21 +93,21 @@ function revisionsInLog(calls: readonly KvCall[], truth: Truth): Map<Call, numbe
 function isInModel(call: Call, scope: KvScope): call is KvCall {
   const { request } = call;
   if (!isKvRequest(request) || isSerializable(request)) return false;
-  if (!isAnswered(call) && !(isUnknown(call) && mayWrite(request))) return false;
-  const { reads, changes, depends, isWithin } = scope.footprint(request);
-  if (!isAnswered(call)) return changes !== 0n;
+  if (!isSuccessful(call) && !(isUnknown(call) && mayWrite(request))) return false;
+  const { reads, changes, depends, isWithinScope } = scope.footprint(request);
+  if (!isSuccessful(call)) return changes !== 0n;
   // Of keys that there never were a call may tell something wrong, too.
-  return isWithin || (reads | changes | depends) !== 0n;
+  return isWithinScope || (reads | changes | depends) !== 0n;
 }
 
 /** The call that fits nowhere, those around it on the same keys, and why each order of them fails. */
 function counterExample(
   model: KvModel,
-  judgement: string,
+  conclusion: string,
   order: readonly KvCall[],
   attempts: readonly Attempt<KvCall>[],
 ): Violation {
-  const culprit = attempts.find(({ call }) => isAnswered(call)) ?? attempts[0];
+  const culprit = attempts.find(({ call }) => isSuccessful(call)) ?? attempts[0];
   if (culprit === undefined) return violation(NAME, "there is no order of the calls");
   const parts = culprit.conflict === 0n ? model.touches(culprit.call) : culprit.conflict;
   const tried = new Set(attempts.flatMap(({ call, inserted, witness }) => [call, ...inserted, witness ?? call]));
@@ -121,7 +121,7 @@ function counterExample(
     return `${ids.join(", ")}: ${reason}`;
   });
   const more = attempts.length > MAX_ORDERS ? [`and ${attempts.length - MAX_ORDERS} orders more`] : [];
-  const sentence = `${callText(culprit.call)} has an answer that ${judgement}: ${culprit.reason}`;
+  const sentence = `${callText(culprit.call)} has an answer that ${conclusion}: ${culprit.reason}`;
   return violation(NAME, sentence, [
     ...callTable(shown),
     `What could come after the ${order.length} calls before it, and why it can't:`,

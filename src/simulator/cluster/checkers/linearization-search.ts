@@ -87,9 +87,9 @@ export function findLinearization<State, Call>(
 
 interface Node<Call> {
   /** Place by invocation, among the required or the optional ones. */
-  at: number;
+  index: number;
   /** Place by rank. */
-  rankAt: number;
+  rankIndex: number;
   readonly call: Call;
   readonly invoked: number;
   readonly returned: number | null;
@@ -146,8 +146,8 @@ class Search<State, Call> {
       .sort((a, b) => a.invoked - b.invoked)
       .map(
         ({ call, invoked, returned }): Node<Call> => ({
-          at: 0,
-          rankAt: 0,
+          index: 0,
+          rankIndex: 0,
           call,
           invoked,
           returned,
@@ -161,18 +161,18 @@ class Search<State, Call> {
     this.#required = nodes.filter(({ returned }) => returned !== null);
     this.#byRank = [...this.#required].sort((a, b) => a.rank - b.rank);
     this.#optional = nodes.filter(({ returned }) => returned === null);
-    this.#required.forEach((node, at) => (node.at = at));
-    this.#optional.forEach((node, at) => (node.at = at));
-    this.#byRank.forEach((node, at) => (node.rankAt = at));
+    this.#required.forEach((node, at) => (node.index = at));
+    this.#optional.forEach((node, at) => (node.index = at));
+    this.#byRank.forEach((node, at) => (node.rankIndex = at));
   }
 
   run(): Verdict<Call> {
     this.#push(this.#model.initial, null);
     for (;;) {
       const frame = this.#stack.at(-1);
-      if (frame === undefined) return this.#negative("impossible");
+      if (frame === undefined) return this.#failureVerdict("impossible");
       if (this.#takenRequired === this.#required.length) return { type: "linearizable", order: this.#order() };
-      if (this.#steps >= this.#maxSteps) return this.#negative("undecided");
+      if (this.#steps >= this.#maxSteps) return this.#failureVerdict("undecided");
       const { trial } = frame;
       const [state, ...others] = frame.pending;
       if (trial !== null && state !== undefined) {
@@ -188,7 +188,7 @@ class Search<State, Call> {
     }
   }
 
-  #negative(type: "impossible" | "undecided"): Verdict<Call> {
+  #failureVerdict(type: "impossible" | "undecided"): Verdict<Call> {
     return { type, order: this.#furthestOrder, attempts: this.#attempts };
   }
 
@@ -220,7 +220,7 @@ class Search<State, Call> {
     if (candidates.length > 0 || first === undefined) return;
     const witness = this.#required.find(({ isTaken, returned }) => !isTaken && returned === frontier)?.call ?? null;
     const reason = "a call that must come after it, by its answer, had returned before it was invoked";
-    this.#attempted({ inserted: this.#inserted(), call: first.call, reason, conflict: 0n, witness });
+    this.#recordAttempt({ inserted: this.#inserted(), call: first.call, reason, conflict: 0n, witness });
   }
 
   /** Operations of the smallest rank that were invoked before any that is not taken returned. */
@@ -265,7 +265,7 @@ class Search<State, Call> {
     frame.conflict |= conflict;
     for (const state of spares ?? []) frame.spares.push({ node, state });
     if (states.length === 0) {
-      this.#attempted({ inserted: this.#inserted(), call: node.call, reason, conflict, witness });
+      this.#recordAttempt({ inserted: this.#inserted(), call: node.call, reason, conflict, witness });
     } else if (node.returned !== null && node.changes === 0n) {
       // It can be made now and nobody notices: if there is an order at all, there is one that begins with it.
       frame.nextCandidate = frame.candidates.length;
@@ -318,8 +318,8 @@ class Search<State, Call> {
     node.isTaken = false;
     if (node.returned === null) return;
     this.#takenRequired -= 1;
-    this.#firstInvoked = Math.min(this.#firstInvoked, node.at);
-    this.#firstRanked = Math.min(this.#firstRanked, node.rankAt);
+    this.#firstInvoked = Math.min(this.#firstInvoked, node.index);
+    this.#firstRanked = Math.min(this.#firstRanked, node.rankIndex);
   }
 
   /** Which operations are taken, as far as their number does not say it, and the state. */
@@ -331,7 +331,7 @@ class Search<State, Call> {
       ahead.push(at);
       missing -= 1;
     }
-    const optional = this.#optional.filter(({ isTaken }) => isTaken).map(({ at }) => at);
+    const optional = this.#optional.filter(({ isTaken }) => isTaken).map(({ index }) => index);
     return `${ahead.join()}|${optional.join()}|${this.#model.key(state)}`;
   }
 
@@ -341,7 +341,7 @@ class Search<State, Call> {
     return this.#stack.slice(last + 1).flatMap(({ node }) => (node === null ? [] : [node.call]));
   }
 
-  #attempted(attempt: Attempt<Call>): void {
+  #recordAttempt(attempt: Attempt<Call>): void {
     if (this.#takenRequired < this.#furthest) return;
     if (this.#takenRequired > this.#furthest) {
       this.#furthest = this.#takenRequired;

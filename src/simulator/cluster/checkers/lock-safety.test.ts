@@ -7,7 +7,7 @@ import { randomHistory } from "./testing/random-history.ts";
 import { compare, put, read, remove, txn } from "./testing/requests.ts";
 
 function check(h: HistoryBuilder): string {
-  return lockSafety.check(h.history, h.truth)?.message ?? "fine";
+  return lockSafety.check(h.history, h.reference)?.message ?? "fine";
 }
 
 /** Creates the lock's key on the client's lease if there is none. */
@@ -27,15 +27,15 @@ function withLeases(): HistoryBuilder {
 
 function pretendGrant(h: HistoryBuilder, client: number, revision: number): Call {
   const responses = [{ type: "put" as const, revision, result: { prevKv: null } }];
-  return h.pretend(client, acquire(client), revision, { type: "txn", result: { succeeded: true, responses } });
+  return h.fakeCall(client, acquire(client), revision, { type: "txn", result: { succeeded: true, responses } });
 }
 
 describe("lock safety", () => {
   it("holds in true histories", () => {
     let writes = 0;
     for (let seed = 1; seed <= 30; seed++) {
-      const { history, truth } = randomHistory({ seed, calls: 600, clients: 4 });
-      assert.equal(lockSafety.check(history, truth)?.message, undefined, `seed ${seed}`);
+      const { history, reference } = randomHistory({ seed, calls: 600, clients: 4 });
+      assert.equal(lockSafety.check(history, reference)?.message, undefined, `seed ${seed}`);
       writes += history.guardedWrites.length;
     }
     assert.ok(writes > 100, `only ${writes} guarded writes`);
@@ -46,7 +46,7 @@ describe("lock safety", () => {
     const first = fenceOf(h.run(1, acquire(1)));
     h.run(2, acquire(2));
     h.writeGuarded("lock", 1, first, true);
-    h.end(1n);
+    h.endLease(1n);
     const second = fenceOf(h.run(2, acquire(2)));
     h.writeGuarded("lock", 1, first, true);
     h.writeGuarded("lock", 2, second, true);
@@ -61,9 +61,9 @@ describe("lock safety", () => {
     const h = withLeases();
     const call = h.invoke(1, acquire(1));
     h.perform(call);
-    h.lose(call);
+    h.timeOut(call);
     h.writeGuarded("lock", 1, h.store.revision, true);
-    h.end(1n);
+    h.endLease(1n);
     h.run(2, acquire(2));
     assert.equal(check(h), "fine");
   });
@@ -77,7 +77,7 @@ describe("lock safety", () => {
     assert.equal(check(h), "fine");
   });
 
-  const wrong: Record<string, [(h: HistoryBuilder) => void, RegExp]> = {
+  const invalidCases: Record<string, [(h: HistoryBuilder) => void, RegExp]> = {
     "a lock granted twice": [
       (h) => {
         const first = fenceOf(h.run(1, acquire(1)));
@@ -113,7 +113,7 @@ describe("lock safety", () => {
       (h) => {
         const call = h.invoke(1, acquire(1));
         h.perform(call);
-        h.end(1n);
+        h.endLease(1n);
         const other = h.run(2, acquire(2));
         h.return(call);
         const late = h.invoke(1, acquire(1));
@@ -126,7 +126,7 @@ describe("lock safety", () => {
     "a write of an older holder after one of a newer": [
       (h) => {
         const first = fenceOf(h.run(1, acquire(1)));
-        h.end(1n);
+        h.endLease(1n);
         const second = fenceOf(h.run(2, acquire(2)));
         h.writeGuarded("lock", 2, second, true);
         h.writeGuarded("lock", 1, first, true);
@@ -154,7 +154,7 @@ describe("lock safety", () => {
       /but the lock's key was not created at revision 3/,
     ],
   };
-  for (const [name, [make, message]] of Object.entries(wrong)) {
+  for (const [name, [make, message]] of Object.entries(invalidCases)) {
     it(`forbids ${name}`, () => {
       const h = withLeases();
       make(h);

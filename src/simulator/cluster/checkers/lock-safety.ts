@@ -10,8 +10,8 @@
  */
 
 import { type ByteString, CompareResult, CompareTarget } from "../../../shared/wire/kv.ts";
-import type { Call, GuardedWrite, History, HistoryChecker, Truth, Violation } from "../history.ts";
-import { type AnsweredKvCall, isAnsweredKv } from "./client-calls.ts";
+import type { Call, GuardedWrite, History, HistoryChecker, ReferenceHistory, Violation } from "../history.ts";
+import { isSuccessfulKv, type SuccessfulKvCall } from "./client-calls.ts";
 import { alignedTable, callTable, callText, quoted, violation } from "./describe.ts";
 
 const NAME = "lock safety";
@@ -19,26 +19,26 @@ const NAME = "lock safety";
 export const lockSafety: HistoryChecker = {
   name: NAME,
   source: "Burrows 2006, Chubby: sequencers; Kleppmann 2016, fencing tokens; etcd's concurrency.Mutex",
-  check(history, truth) {
-    return checkGrants(history, truth) ?? checkGuardedWrites(history, truth);
+  check(history, reference) {
+    return checkGrants(history, reference) ?? checkGuardedWrites(history, reference);
   },
 };
 
 /** A transaction that created a lock's key. */
 interface Grant {
-  readonly call: AnsweredKvCall;
+  readonly call: SuccessfulKvCall;
   readonly fence: number;
 }
 
-function checkGrants({ calls }: History, truth: Truth): Violation | null {
+function checkGrants({ calls }: History, reference: ReferenceHistory): Violation | null {
   const grants = new Map<ByteString, Grant[]>();
   for (const call of calls) {
     const lock = grantedLock(call);
-    if (lock === null || !isAnsweredKv(call)) continue;
+    if (lock === null || !isSuccessfulKv(call)) continue;
     grants.set(lock, [...(grants.get(lock) ?? []), { call, fence: call.outcome.revision }]);
   }
-  for (const [lock, ofLock] of grants) {
-    const found = checkLock(lock, ofLock, truth);
+  for (const [lock, lockGrants] of grants) {
+    const found = checkLock(lock, lockGrants, reference);
     if (found !== null) return found;
   }
   return null;
@@ -65,10 +65,10 @@ function grantedLock({ request, outcome }: Call): ByteString | null {
   return null;
 }
 
-function checkLock(lock: ByteString, grants: readonly Grant[], truth: Truth): Violation | null {
+function checkLock(lock: ByteString, grants: readonly Grant[], reference: ReferenceHistory): Violation | null {
   const byFence = [...grants].sort((a, b) => a.fence - b.fence);
   for (const [at, { call, fence }] of byFence.entries()) {
-    const created = truth.changes[fence - 2]?.events.some(
+    const created = reference.changes[fence - 2]?.events.some(
       ({ type, kv }) => type === "put" && kv.key === lock && kv.createRevision === fence,
     );
     if (created !== true) {
@@ -79,7 +79,7 @@ function checkLock(lock: ByteString, grants: readonly Grant[], truth: Truth): Vi
     if (before === undefined) continue;
     const both = `lock ${quoted(lock)} was granted to ${callText(before.call)} and to ${callText(call)}`;
     if (before.fence === fence) return violation(NAME, `${both} with fence ${fence}`, callTable([before.call, call]));
-    const isFree = truth.changes
+    const isFree = reference.changes
       .slice(before.fence - 1, fence - 2)
       .some(({ events }) => events.some(({ type, kv }) => type === "delete" && kv.key === lock));
     if (!isFree) {
@@ -94,7 +94,7 @@ function checkLock(lock: ByteString, grants: readonly Grant[], truth: Truth): Vi
   return null;
 }
 
-function checkGuardedWrites({ guardedWrites }: History, truth: Truth): Violation | null {
+function checkGuardedWrites({ guardedWrites }: History, reference: ReferenceHistory): Violation | null {
   const byLock = new Map<string, GuardedWrite[]>();
   for (const write of guardedWrites) byLock.set(write.lock, [...(byLock.get(write.lock) ?? []), write]);
   for (const [lock, writes] of byLock) {
@@ -102,9 +102,9 @@ function checkGuardedWrites({ guardedWrites }: History, truth: Truth): Violation
     const owners = new Map<number, number>();
     let newest = 0;
     for (const [at, write] of writes.entries()) {
-      const wrong = wrongWrite(write, newest, owners, truth);
-      if (wrong !== null) {
-        const sentence = `the resource of lock ${quoted(lock)} ${wrong}`;
+      const problem = checkWrite(write, newest, owners, reference);
+      if (problem !== null) {
+        const sentence = `the resource of lock ${quoted(lock)} ${problem}`;
         return violation(NAME, sentence, writeTable(writes.slice(Math.max(0, at - 9), at + 1)));
       }
       owners.set(write.fence, write.client);
@@ -114,20 +114,20 @@ function checkGuardedWrites({ guardedWrites }: History, truth: Truth): Violation
   return null;
 }
 
-function wrongWrite(
+function checkWrite(
   { lock, client, fence, accepted }: GuardedWrite,
   newest: number,
   owners: ReadonlyMap<number, number>,
-  truth: Truth,
+  reference: ReferenceHistory,
 ): string | null {
-  const who = `a write of client ${client} with fence ${fence}`;
+  const description = `a write of client ${client} with fence ${fence}`;
   const owner = owners.get(fence);
-  if (owner !== undefined && owner !== client) return `saw ${who}, which is the fence of client ${owner}`;
+  if (owner !== undefined && owner !== client) return `saw ${description}, which is the fence of client ${owner}`;
   const creates = (key: ByteString): boolean =>
-    truth.changes[fence - 2]?.events.some(({ kv }) => kv.key === key && kv.createRevision === fence) === true;
-  if (!creates(lock)) return `saw ${who}, but the lock's key was not created at revision ${fence}`;
-  if (accepted && fence < newest) return `accepted ${who} after one with fence ${newest}`;
-  if (!accepted && fence >= newest) return `refused ${who}, though it had seen none greater than ${newest}`;
+    reference.changes[fence - 2]?.events.some(({ kv }) => kv.key === key && kv.createRevision === fence) === true;
+  if (!creates(lock)) return `saw ${description}, but the lock's key was not created at revision ${fence}`;
+  if (accepted && fence < newest) return `accepted ${description} after one with fence ${newest}`;
+  if (!accepted && fence >= newest) return `refused ${description}, though it had seen none greater than ${newest}`;
   return null;
 }
 

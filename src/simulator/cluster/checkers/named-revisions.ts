@@ -13,26 +13,28 @@ export class NamedRevisions {
 
   constructor(requests: Iterable<KvRequest>, scope: KvScope) {
     const named = scope.keys.map(() => new Set<number>());
-    const name = (range: KeyRange, revision: number): void => {
+    const add = (range: KeyRange, revision: number): void => {
       if (revision <= 0) return;
-      const { from, to } = scope.places(range);
-      for (let place = from; place < to; place++) named[place]?.add(revision);
+      const { from, to } = scope.indexRange(range);
+      for (let keyIndex = from; keyIndex < to; keyIndex++) named[keyIndex]?.add(revision);
     };
     for (const request of requests) {
       visitCompares(request, (compare) => {
-        if (compare.target === CompareTarget.mod) name(compare, compare.modRevision);
-        if (compare.target === CompareTarget.create) name(compare, compare.createRevision);
+        if (compare.target === CompareTarget.mod) add(compare, compare.modRevision);
+        if (compare.target === CompareTarget.create) add(compare, compare.createRevision);
       });
       visitOps(request, (op) => {
-        if (op.type === "range") for (const revision of revisionsIn(op.request)) name(op.request, revision);
+        if (op.type === "range") for (const revision of revisionsIn(op.request)) add(op.request, revision);
       });
     }
     this.#named = named.map((revisions) => [...revisions].sort((a, b) => a - b));
   }
 
   /** Whether a revision is named for one of some keys, from one up to and with another. */
-  isAnyBetween(places: readonly number[], from: number, to: number): boolean {
-    return places.some((place) => this.#named[place]?.some((revision) => revision >= from && revision <= to) === true);
+  isAnyBetween(keyIndexes: readonly number[], from: number, to: number): boolean {
+    return keyIndexes.some(
+      (keyIndex) => this.#named[keyIndex]?.some((revision) => revision >= from && revision <= to) === true,
+    );
   }
 }
 

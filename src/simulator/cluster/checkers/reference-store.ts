@@ -1,6 +1,6 @@
 /** The store as it truly was at each revision. */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
-import type { TrueChange, Truth } from "../history.ts";
+import type { CommittedChange, ReferenceHistory } from "../history.ts";
 import { isInRange, type KeyRange, lowerBound } from "./key-range.ts";
 import type { StoreView } from "./store-view.ts";
 
@@ -12,14 +12,14 @@ interface Version {
   readonly kv: KeyValue | null;
 }
 
-export class TrueStore {
-  readonly #truth: Truth;
+export class ReferenceStore {
+  readonly #reference: ReferenceHistory;
   readonly #versions = new Map<ByteString, Version[]>();
   readonly #keys: readonly ByteString[];
 
-  constructor(truth: Truth) {
-    this.#truth = truth;
-    for (const { revision, events } of truth.changes) {
+  constructor(reference: ReferenceHistory) {
+    this.#reference = reference;
+    for (const { revision, events } of reference.changes) {
       for (const { type, kv } of events) {
         const versions = this.#versions.get(kv.key) ?? [];
         versions.push({ revision, kv: type === "put" ? kv : null });
@@ -30,12 +30,12 @@ export class TrueStore {
   }
 
   get revision(): number {
-    return FIRST_REVISION + this.#truth.changes.length;
+    return FIRST_REVISION + this.#reference.changes.length;
   }
 
   /** Null for revisions that are nobody's change. */
-  change(revision: number): TrueChange | null {
-    return this.#truth.changes[revision - FIRST_REVISION - 1] ?? null;
+  change(revision: number): CommittedChange | null {
+    return this.#reference.changes[revision - FIRST_REVISION - 1] ?? null;
   }
 
   /** Living version of a key after a revision. */
@@ -51,21 +51,21 @@ export class TrueStore {
     return versions[low - 1]?.kv ?? null;
   }
 
-  living(range: KeyRange, revision: number): KeyValue[] {
-    const living: KeyValue[] = [];
+  liveKvs(range: KeyRange, revision: number): KeyValue[] {
+    const liveKvs: KeyValue[] = [];
     for (let at = lowerBound(this.#keys, range.key); at < this.#keys.length; at++) {
       const key = this.#keys[at] as ByteString;
       if (!isInRange(key, range)) break;
       const kv = this.get(key, revision);
-      if (kv !== null) living.push(kv);
+      if (kv !== null) liveKvs.push(kv);
     }
-    return living;
+    return liveKvs;
   }
 
   /** The store after a revision. */
   at(revision: number): StoreView {
     return {
-      living: (range, older) => this.living(range, Math.min(older ?? revision, revision)),
+      liveKvs: (range, older) => this.liveKvs(range, Math.min(older ?? revision, revision)),
       covers: () => true,
     };
   }
@@ -73,7 +73,7 @@ export class TrueStore {
   /** The greatest compacted revision that was committed before a moment (its `order`); -1: none. */
   compactedBy(order: number): number {
     let compacted = -1;
-    for (const { revision, committed } of this.#truth.compactions) {
+    for (const { revision, committed } of this.#reference.compactions) {
       if (committed.order < order) compacted = Math.max(compacted, revision);
     }
     return compacted;

@@ -11,14 +11,14 @@ const NOTHING_DELETED: ClientResult = { type: "deleteRange", result: { deleted: 
 const NOTHING_FOUND: ClientResult = { type: "range", result: { kvs: [], count: 0, more: false, keysOnly: false } };
 
 function check(h: HistoryBuilder): string {
-  return revisions.check(h.history, h.truth)?.message ?? "fine";
+  return revisions.check(h.history, h.reference)?.message ?? "fine";
 }
 
 describe("revisions", () => {
   it("are in order in true histories", () => {
     for (let seed = 1; seed <= 20; seed++) {
-      const { history, truth } = randomHistory({ seed, calls: 200 });
-      assert.equal(revisions.check(history, truth)?.message, undefined, `seed ${seed}`);
+      const { history, reference } = randomHistory({ seed, calls: 200 });
+      assert.equal(revisions.check(history, reference)?.message, undefined, `seed ${seed}`);
     }
   });
 
@@ -27,9 +27,9 @@ describe("revisions", () => {
     const [one, two] = [h.invoke(1, put("a", "1")), h.invoke(2, put("b", "2"))];
     h.return(one, { type: "answered", revision: 3, result: PUT_DONE });
     h.return(two, { type: "answered", revision: 2, result: PUT_DONE });
-    h.pretend(1, read("a"), 3, NOTHING_FOUND);
-    h.pretend(1, remove("x"), 3, NOTHING_DELETED);
-    h.pretend(1, { type: "leaseGrant", id: 1n, ttl: 5 }, 3, { type: "leaseGrant", ttl: 5 });
+    h.fakeCall(1, read("a"), 3, NOTHING_FOUND);
+    h.fakeCall(1, remove("x"), 3, NOTHING_DELETED);
+    h.fakeCall(1, { type: "leaseGrant", id: 1n, ttl: 5 }, 3, { type: "leaseGrant", ttl: 5 });
     assert.equal(check(h), "fine");
   });
 
@@ -51,17 +51,17 @@ describe("revisions", () => {
   for (const [name, request, revision, result] of later) {
     it(`never go back in real time: ${name}`, () => {
       const h = new HistoryBuilder();
-      h.pretend(1, put("a", "1"), 5, PUT_DONE);
-      h.pretend(2, request, revision, result);
+      h.fakeCall(1, put("a", "1"), 5, PUT_DONE);
+      h.fakeCall(2, request, revision, result);
       assert.match(check(h), /^call #2 .* but was invoked after call #1 .* had returned with 5|given to two/);
     });
   }
 
   it("of serializable reads and renewals may lie behind", () => {
     const h = new HistoryBuilder();
-    h.pretend(1, put("a", "1"), 5, PUT_DONE);
-    h.pretend(1, read("a", { serializable: true }), 2, NOTHING_FOUND);
-    h.pretend(1, { type: "leaseKeepAlive", id: 1n }, 2, { type: "leaseKeepAlive", ttl: 5 });
+    h.fakeCall(1, put("a", "1"), 5, PUT_DONE);
+    h.fakeCall(1, read("a", { serializable: true }), 2, NOTHING_FOUND);
+    h.fakeCall(1, { type: "leaseKeepAlive", id: 1n }, 2, { type: "leaseKeepAlive", ttl: 5 });
     assert.equal(check(h), "fine");
   });
 });

@@ -3,7 +3,7 @@
  * Holds for all that goes through the log or is read linearizably, whatever it did.
  */
 import type { Call, HistoryChecker, Violation } from "../history.ts";
-import { type AnsweredCall, hasChanged, isAnswered, isSerializable } from "./client-calls.ts";
+import { hasChanged, isSerializable, isSuccessful, type SuccessfulCall } from "./client-calls.ts";
 import { callTable, callText, violation } from "./describe.ts";
 
 const NAME = "revisions";
@@ -12,8 +12,8 @@ export const revisions: HistoryChecker = {
   name: NAME,
   source: "etcd docs, API guarantees: revisions; Herlihy and Wing 1990, real-time order",
   check({ calls }) {
-    const answered = calls.filter(isAnswered).filter(isOrdered);
-    return checkUnique(answered) ?? checkRealTime(answered);
+    const successful = calls.filter(isSuccessful).filter(isOrdered);
+    return checkUnique(successful) ?? checkRealTime(successful);
   },
 };
 
@@ -22,14 +22,14 @@ function isOrdered({ request }: Call): boolean {
   return request.type !== "leaseKeepAlive" && !isSerializable(request);
 }
 
-function changes({ outcome }: AnsweredCall): boolean {
+function isChange({ outcome }: SuccessfulCall): boolean {
   return hasChanged(outcome.result);
 }
 
-function checkUnique(calls: readonly AnsweredCall[]): Violation | null {
-  const holders = new Map<number, AnsweredCall>();
+function checkUnique(calls: readonly SuccessfulCall[]): Violation | null {
+  const holders = new Map<number, SuccessfulCall>();
   for (const call of calls) {
-    if (!changes(call)) continue;
+    if (!isChange(call)) continue;
     const { revision } = call.outcome;
     const holder = holders.get(revision);
     if (holder !== undefined) {
@@ -42,10 +42,10 @@ function checkUnique(calls: readonly AnsweredCall[]): Violation | null {
 }
 
 /** No call that was invoked after another had returned may have a smaller revision, nor a change the same one. */
-function checkRealTime(calls: readonly AnsweredCall[]): Violation | null {
+function checkRealTime(calls: readonly SuccessfulCall[]): Violation | null {
   const byReturn = [...calls].sort((a, b) => a.returned.order - b.returned.order);
   const byInvocation = [...calls].sort((a, b) => a.invoked.order - b.invoked.order);
-  let newest: AnsweredCall | null = null;
+  let newest: SuccessfulCall | null = null;
   let returned = 0;
   for (const call of byInvocation) {
     for (; ; returned++) {
@@ -55,7 +55,7 @@ function checkRealTime(calls: readonly AnsweredCall[]): Violation | null {
     }
     if (newest === null) continue;
     const { revision } = call.outcome;
-    if (revision > newest.outcome.revision || (revision === newest.outcome.revision && !changes(call))) continue;
+    if (revision > newest.outcome.revision || (revision === newest.outcome.revision && !isChange(call))) continue;
     const sentence =
       `${callText(call)} has revision ${revision}, but was invoked after ` +
       `${callText(newest)} had returned with ${newest.outcome.revision}`;

@@ -9,89 +9,96 @@
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { History, HistoryChecker, Violation } from "../history.ts";
-import { type AnsweredKvCall, hasChanged, isAnsweredKv, isSerializable, madeOps, tellsAll } from "./client-calls.ts";
+import {
+  executedOps,
+  hasChanged,
+  isSerializable,
+  isSuccessfulKv,
+  returnsAllKeys,
+  type SuccessfulKvCall,
+} from "./client-calls.ts";
 import { callTable, callText, kvText, quoted, violation } from "./describe.ts";
 import { isInRange, type KeyRange } from "./key-range.ts";
-import { executeAnswered } from "./kv-execution.ts";
-import { TrueStore } from "./reference-store.ts";
+import { executeSuccessful } from "./kv-execution.ts";
+import { ReferenceStore } from "./reference-store.ts";
 
 const NAME = "session guarantees";
 
 export const sessionGuarantees: HistoryChecker = {
   name: NAME,
   source: "Terry et al. 1994, Session Guarantees for Weakly Consistent Replicated Data; etcd docs: serializable reads",
-  check(history, truth) {
-    const store = new TrueStore(truth);
+  check(history, reference) {
+    const store = new ReferenceStore(reference);
     const clients = new Map<number, ClientSession>();
     for (const call of inOrder(history)) {
       const session = clients.get(call.client) ?? new ClientSession(store);
       clients.set(call.client, session);
-      const found = session.take(call);
+      const found = session.check(call);
       if (found !== null) return found;
     }
     return null;
   },
 };
 
-function inOrder({ calls }: History): AnsweredKvCall[] {
-  return calls.filter(isAnsweredKv).sort((a, b) => a.invoked.order - b.invoked.order);
+function inOrder({ calls }: History): SuccessfulKvCall[] {
+  return calls.filter(isSuccessfulKv).sort((a, b) => a.invoked.order - b.invoked.order);
 }
 
 /** One client's calls, in their order: it has one under way at a time. */
 class ClientSession {
-  readonly #store: TrueStore;
+  readonly #store: ReferenceStore;
   /** The last serializable read of each life of a member's process: a restarted one may have applied less. */
-  readonly #readOf = new Map<string, AnsweredKvCall>();
+  readonly #lastReads = new Map<string, SuccessfulKvCall>();
   /** The call that saw the newest revision, in any way. */
-  #newest: AnsweredKvCall | null = null;
+  #newest: SuccessfulKvCall | null = null;
   /** The newest change of its own, of all keys and of each that it put. */
-  #written: AnsweredKvCall | null = null;
-  readonly #puts = new Map<ByteString, AnsweredKvCall>();
+  #lastWrite: SuccessfulKvCall | null = null;
+  readonly #puts = new Map<ByteString, SuccessfulKvCall>();
 
-  constructor(store: TrueStore) {
+  constructor(store: ReferenceStore) {
     this.#store = store;
   }
 
-  take(call: AnsweredKvCall): Violation | null {
-    const found = isSerializable(call.request) ? this.#serializable(call) : this.#linearizable(call);
+  check(call: SuccessfulKvCall): Violation | null {
+    const found = isSerializable(call.request) ? this.#checkSerializable(call) : this.#checkLinearizable(call);
     if (this.#newest === null || call.outcome.revision > this.#newest.outcome.revision) this.#newest = call;
     return found;
   }
 
-  #serializable(call: AnsweredKvCall): Violation | null {
+  #checkSerializable(call: SuccessfulKvCall): Violation | null {
     const { revision } = call.outcome;
-    const process = `${call.member} ${call.life}`;
-    const before = this.#readOf.get(process);
+    const process = `${call.member} ${call.incarnation}`;
+    const before = this.#lastReads.get(process);
     if (before !== undefined && before.outcome.revision > revision) {
-      const went = `went back on member ${call.member} from revision ${before.outcome.revision} to ${revision}`;
-      return tell(`not monotonic: the reads of client ${call.client} ${went}`, [before, call]);
+      const regression = `went back on member ${call.member} from revision ${before.outcome.revision} to ${revision}`;
+      return report(`not monotonic: the reads of client ${call.client} ${regression}`, [before, call]);
     }
-    this.#readOf.set(process, call);
+    this.#lastReads.set(process, call);
     if (revision > this.#store.revision) {
-      return tell(`${callText(call)} read revision ${revision}, but the log ends at ${this.#store.revision}`, [call]);
+      return report(`${callText(call)} read revision ${revision}, but the log ends at ${this.#store.revision}`, [call]);
     }
     const committed = this.#store.change(revision)?.committed;
     if (committed !== undefined && committed.order > call.returned.order) {
-      return tell(`${callText(call)} read revision ${revision} before it was committed`, [call]);
+      return report(`${callText(call)} read revision ${revision} before it was committed`, [call]);
     }
-    const { discrepancy } = executeAnswered(this.#store.at(revision), call);
+    const { discrepancy } = executeSuccessful(this.#store.at(revision), call);
     if (discrepancy === null) return null;
-    return tell(`${callText(call)} is not what was at revision ${revision}: ${discrepancy.text}`, [call]);
+    return report(`${callText(call)} is not what was at revision ${revision}: ${discrepancy.text}`, [call]);
   }
 
-  #linearizable(call: AnsweredKvCall): Violation | null {
+  #checkLinearizable(call: SuccessfulKvCall): Violation | null {
     const { revision, result } = call.outcome;
-    if (!hasChanged(result)) return this.#readsItsWrites(call);
+    if (!hasChanged(result)) return this.#checkReadYourWrites(call);
     if (this.#newest !== null && revision <= this.#newest.outcome.revision) {
       const seen = `${callText(this.#newest)} had seen ${this.#newest.outcome.revision}`;
-      return tell(`writes do not follow reads: ${callText(call)} has revision ${revision}, but ${seen} before`, [
+      return report(`writes do not follow reads: ${callText(call)} has revision ${revision}, but ${seen} before`, [
         this.#newest,
         call,
       ]);
     }
-    const found = this.#readsItsWrites(call);
-    this.#written = call;
-    for (const op of madeOps(call)) {
+    const found = this.#checkReadYourWrites(call);
+    this.#lastWrite = call;
+    for (const op of executedOps(call)) {
       if (op.type === "put") this.#puts.set(op.request.key, call);
       if (op.type === "deleteRange") this.#forget(op.request);
     }
@@ -102,31 +109,31 @@ class ClientSession {
     for (const key of this.#puts.keys()) if (isInRange(key, range)) this.#puts.delete(key);
   }
 
-  #readsItsWrites(call: AnsweredKvCall): Violation | null {
+  #checkReadYourWrites(call: SuccessfulKvCall): Violation | null {
     const { revision } = call.outcome;
-    if (this.#written !== null && revision < this.#written.outcome.revision) {
-      const own = `${callText(this.#written)} at ${this.#written.outcome.revision}`;
-      return tell(`its own write is not read: ${callText(call)} read revision ${revision}, after ${own}`, [
-        this.#written,
+    if (this.#lastWrite !== null && revision < this.#lastWrite.outcome.revision) {
+      const own = `${callText(this.#lastWrite)} at ${this.#lastWrite.outcome.revision}`;
+      return report(`its own write is not read: ${callText(call)} read revision ${revision}, after ${own}`, [
+        this.#lastWrite,
         call,
       ]);
     }
-    for (const op of madeOps(call)) {
+    for (const op of executedOps(call)) {
       if (op.type !== "range" || op.request.revision > 0) continue;
       for (const kv of op.response.result.kvs) {
         const put = this.#puts.get(kv.key);
         if (put === undefined || kv.modRevision >= put.outcome.revision) continue;
         const own = `after ${callText(put)} at ${put.outcome.revision}`;
-        return tell(`its own write is not read: ${callText(call)} saw ${kvText(kv)}, ${own}`, [put, call]);
+        return report(`its own write is not read: ${callText(call)} saw ${kvText(kv)}, ${own}`, [put, call]);
       }
-      const lost = tellsAll(op.request) ? this.#lostPut(call, op.request, op.response.result.kvs) : null;
+      const lost = returnsAllKeys(op.request) ? this.#checkLostPut(call, op.request, op.response.result.kvs) : null;
       if (lost !== null) return lost;
     }
     return null;
   }
 
   /** A key of its own that is read to be absent must have been deleted by somebody. */
-  #lostPut(call: AnsweredKvCall, range: KeyRange, found: readonly KeyValue[]): Violation | null {
+  #checkLostPut(call: SuccessfulKvCall, range: KeyRange, found: readonly KeyValue[]): Violation | null {
     const { revision, result } = call.outcome;
     // A change may have deleted the key itself; what it tells is checked with its effect.
     if (hasChanged(result) || revision > this.#store.revision) return null;
@@ -134,12 +141,12 @@ class ClientSession {
       if (!isInRange(key, range) || found.some((kv) => kv.key === key)) continue;
       if (this.#store.get(key, revision) === null) continue;
       const own = `after ${callText(put)} at ${put.outcome.revision}, and nobody has deleted it`;
-      return tell(`its own write is not read: ${callText(call)} found no ${quoted(key)}, ${own}`, [put, call]);
+      return report(`its own write is not read: ${callText(call)} found no ${quoted(key)}, ${own}`, [put, call]);
     }
     return null;
   }
 }
 
-function tell(sentence: string, calls: readonly AnsweredKvCall[]): Violation {
+function report(sentence: string, calls: readonly SuccessfulKvCall[]): Violation {
   return violation(NAME, sentence, callTable(calls));
 }

@@ -4,7 +4,7 @@ import type { KeyRange } from "./key-range.ts";
 
 export interface StoreView {
   /** Living keys that the view covers, in order, as the store is (null) or was at an older revision. */
-  living(range: KeyRange, revision: number | null): readonly KeyValue[];
+  liveKvs(range: KeyRange, revision: number | null): readonly KeyValue[];
   /** Whether the view knows all keys that could be in a range. */
   covers(range: KeyRange): boolean;
 }

@@ -8,7 +8,7 @@ import { put, remove, txn } from "./testing/requests.ts";
 import { watchGuarantees } from "./watch-guarantees.ts";
 
 function check(h: HistoryBuilder): string {
-  return watchGuarantees.check(h.history, h.truth)?.message ?? "fine";
+  return watchGuarantees.check(h.history, h.reference)?.message ?? "fine";
 }
 
 /** Revisions 2 to 6: `a`, `b`, `a` again with `c` in one, `a` gone, `d`. */
@@ -22,52 +22,52 @@ function withChanges(): HistoryBuilder {
   return h;
 }
 
-function created(h: HistoryBuilder, more: Partial<Omit<WatchRecord, "messages">> = {}): WatchRecord {
+function createWatch(h: HistoryBuilder, more: Partial<Omit<WatchRecord, "messages">> = {}): WatchRecord {
   const watch = h.watch({ startRevision: 2, ...more });
-  h.tell(watch, { type: "created", revision: h.store.revision });
+  h.deliver(watch, { type: "created", revision: h.store.revision });
   return watch;
 }
 
-function tell(h: HistoryBuilder, watch: WatchRecord, from: number, to = from, revision = to): void {
-  h.tell(watch, { type: "events", revision, fragment: false, events: h.events(from, to) });
+function deliverEvents(h: HistoryBuilder, watch: WatchRecord, from: number, to = from, revision = to): void {
+  h.deliver(watch, { type: "events", revision, fragment: false, events: h.events(from, to) });
 }
 
 function progress(h: HistoryBuilder, watch: WatchRecord, revision: number): void {
-  h.tell(watch, { type: "progress", revision });
+  h.deliver(watch, { type: "progress", revision });
 }
 
 function cancel(h: HistoryBuilder, watch: WatchRecord, compactRevision: number): void {
-  h.tell(watch, { type: "canceled", revision: 0, compactRevision, reason: "" });
+  h.deliver(watch, { type: "canceled", revision: 0, compactRevision, reason: "" });
 }
 
 describe("watch guarantees: what may be told", () => {
-  const fine: Record<string, (h: HistoryBuilder) => void> = {
-    "everything, in one message": (h) => tell(h, created(h), 2, 6),
+  const validCases: Record<string, (h: HistoryBuilder) => void> = {
+    "everything, in one message": (h) => deliverEvents(h, createWatch(h), 2, 6),
     "everything, one by one, with progress in between": (h) => {
-      const watch = created(h);
+      const watch = createWatch(h);
       for (let revision = 2; revision <= 6; revision++) {
-        tell(h, watch, revision);
+        deliverEvents(h, watch, revision);
         progress(h, watch, revision);
       }
     },
-    "nothing yet": (h) => void created(h),
+    "nothing yet": (h) => void createWatch(h),
     "one revision in fragments": (h) => {
-      const watch = created(h, { startRevision: 4 });
+      const watch = createWatch(h, { startRevision: 4 });
       const [one, two] = h.events(4);
-      h.tell(watch, { type: "events", revision: 4, fragment: true, events: one ? [one] : [] });
-      h.tell(watch, { type: "events", revision: 4, fragment: false, events: two ? [two] : [] });
-      tell(h, watch, 5, 6);
+      h.deliver(watch, { type: "events", revision: 4, fragment: true, events: one ? [one] : [] });
+      h.deliver(watch, { type: "events", revision: 4, fragment: false, events: two ? [two] : [] });
+      deliverEvents(h, watch, 5, 6);
     },
     "only what is in range": (h) => {
-      const watch = created(h, { key: "b", rangeEnd: "" });
-      tell(h, watch, 3);
+      const watch = createWatch(h, { key: "b", rangeEnd: "" });
+      deliverEvents(h, watch, 3);
       progress(h, watch, 6);
     },
     "only what passes the filters": (h) => {
-      const watch = created(h, { noPut: true });
-      tell(h, watch, 5);
-      const other = created(h, { key: "a", rangeEnd: "", noDelete: true });
-      h.tell(other, {
+      const watch = createWatch(h, { noPut: true });
+      deliverEvents(h, watch, 5);
+      const other = createWatch(h, { key: "a", rangeEnd: "", noDelete: true });
+      h.deliver(other, {
         type: "events",
         revision: 4,
         fragment: false,
@@ -76,35 +76,35 @@ describe("watch guarantees: what may be told", () => {
       progress(h, other, 6);
     },
     "what comes after its creation": (h) => {
-      const watch = created(h, { startRevision: 0 });
+      const watch = createWatch(h, { startRevision: 0 });
       h.run(1, put("e", "6"));
-      tell(h, watch, 7);
+      deliverEvents(h, watch, 7);
     },
     "what comes from a revision on that is still to come": (h) => {
-      const watch = created(h, { startRevision: 8 });
+      const watch = createWatch(h, { startRevision: 8 });
       h.run(1, put("e", "6"));
       h.run(1, put("e", "7"));
-      tell(h, watch, 8);
+      deliverEvents(h, watch, 8);
     },
     "previous versions": (h) => {
-      const watch = created(h, { prevKv: true });
+      const watch = createWatch(h, { prevKv: true });
       const events = h.changes.flatMap((change) => change.events);
-      h.tell(watch, { type: "events", revision: 6, fragment: false, events });
+      h.deliver(watch, { type: "events", revision: 6, fragment: false, events });
     },
     "no previous versions of what was compacted": (h) => {
-      const watch = created(h, { prevKv: true, startRevision: 4 });
+      const watch = createWatch(h, { prevKv: true, startRevision: 4 });
       h.run(1, { type: "compact", revision: 4 });
-      tell(h, watch, 4);
+      deliverEvents(h, watch, 4);
     },
     "that it needs what was compacted": (h) => {
       h.run(1, { type: "compact", revision: 4 });
-      cancel(h, created(h, { startRevision: 3 }), 4);
+      cancel(h, createWatch(h, { startRevision: 3 }), 4);
     },
     "that it is refused": (h) => cancel(h, h.watch(), 0),
     "everything there is, for a range without key and end": (h) =>
-      tell(h, created(h, { key: "", rangeEnd: "\0" }), 2, 6),
+      deliverEvents(h, createWatch(h, { key: "", rangeEnd: "\0" }), 2, 6),
   };
-  for (const [name, make] of Object.entries(fine)) {
+  for (const [name, make] of Object.entries(validCases)) {
     it(name, () => {
       const h = withChanges();
       make(h);
@@ -114,59 +114,59 @@ describe("watch guarantees: what may be told", () => {
 
   it("whatever is told by a watch that tells all", () => {
     for (let seed = 1; seed <= 30; seed++) {
-      const { history, truth } = randomHistory({ seed, calls: 300, keys: 8 });
-      assert.equal(watchGuarantees.check(history, truth)?.message, undefined, `seed ${seed}`);
+      const { history, reference } = randomHistory({ seed, calls: 300, keys: 8 });
+      assert.equal(watchGuarantees.check(history, reference)?.message, undefined, `seed ${seed}`);
     }
   });
 });
 
 describe("watch guarantees: what must not be told", () => {
-  const wrong: Record<string, [(h: HistoryBuilder) => void, RegExp]> = {
+  const invalidCases: Record<string, [(h: HistoryBuilder) => void, RegExp]> = {
     "older revisions after newer ones": [
       (h) => {
-        const watch = created(h, { startRevision: 0 });
+        const watch = createWatch(h, { startRevision: 0 });
         h.run(1, put("e", "6"));
         h.run(1, put("e", "7"));
-        tell(h, watch, 7, 8);
-        h.tell(watch, { type: "events", revision: 8, fragment: false, events: h.events(7) });
+        deliverEvents(h, watch, 7, 8);
+        h.deliver(watch, { type: "events", revision: 8, fragment: false, events: h.events(7) });
       },
       /not ordered: put "e"@7/,
     ],
     "a header that goes back": [
       (h) => {
-        const watch = created(h);
-        tell(h, watch, 2, 5);
+        const watch = createWatch(h);
+        deliverEvents(h, watch, 2, 5);
         progress(h, watch, 4);
       },
       /not ordered: revision 4 came after everything up to 5/,
     ],
     "an event twice": [
       (h) => {
-        const watch = created(h);
-        tell(h, watch, 2);
-        tell(h, watch, 2);
+        const watch = createWatch(h);
+        deliverEvents(h, watch, 2);
+        deliverEvents(h, watch, 2);
       },
       /not unique: put "a"@2/,
     ],
     "an event twice in a message": [
       (h) => {
         const events = [...h.events(2), ...h.events(2)];
-        h.tell(created(h), { type: "events", revision: 2, fragment: false, events });
+        h.deliver(createWatch(h), { type: "events", revision: 2, fragment: false, events });
       },
       /not unique: put "a"@2/,
     ],
     "a gap": [
       (h) => {
-        const watch = created(h);
-        tell(h, watch, 2);
-        tell(h, watch, 4);
+        const watch = createWatch(h);
+        deliverEvents(h, watch, 2);
+        deliverEvents(h, watch, 4);
       },
       /a gap: put "a"@4 "3" is told, but put "b"@3 "2" was not/,
     ],
-    "a gap at the start": [(h) => tell(h, created(h), 3), /a gap: .* put "a"@2 "1" was not/],
+    "a gap at the start": [(h) => deliverEvents(h, createWatch(h), 3), /a gap: .* put "a"@2 "1" was not/],
     "a gap in a revision": [
       (h) =>
-        h.tell(created(h, { startRevision: 4 }), {
+        h.deliver(createWatch(h, { startRevision: 4 }), {
           type: "events",
           revision: 4,
           fragment: false,
@@ -176,7 +176,7 @@ describe("watch guarantees: what must not be told", () => {
     ],
     "half a revision": [
       (h) =>
-        h.tell(created(h, { startRevision: 4 }), {
+        h.deliver(createWatch(h, { startRevision: 4 }), {
           type: "events",
           revision: 4,
           fragment: false,
@@ -186,56 +186,68 @@ describe("watch guarantees: what must not be told", () => {
     ],
     "progress between fragments": [
       (h) => {
-        const watch = created(h, { startRevision: 4 });
-        h.tell(watch, { type: "events", revision: 4, fragment: true, events: h.events(4).slice(0, 1) });
+        const watch = createWatch(h, { startRevision: 4 });
+        h.deliver(watch, { type: "events", revision: 4, fragment: true, events: h.events(4).slice(0, 1) });
         progress(h, watch, 4);
       },
       /not atomic: progress came between/,
     ],
-    "progress ahead of events": [(h) => progress(h, created(h), 3), /not bookmarkable: progress says 3, but put "a"@2/],
+    "progress ahead of events": [
+      (h) => progress(h, createWatch(h), 3),
+      /not bookmarkable: progress says 3, but put "a"@2/,
+    ],
     "progress in a header ahead of events": [
-      (h) => tell(h, created(h), 2, 2, 4),
+      (h) => deliverEvents(h, createWatch(h), 2, 2, 4),
       /not bookmarkable: the message's header says 4, but put "b"@3/,
     ],
     "events that progress had passed": [
       (h) => {
-        const watch = created(h, { key: "b", rangeEnd: "" });
-        tell(h, watch, 3);
+        const watch = createWatch(h, { key: "b", rangeEnd: "" });
+        deliverEvents(h, watch, 3);
         progress(h, watch, 6);
-        tell(h, watch, 3, 3, 6);
+        deliverEvents(h, watch, 3, 3, 6);
       },
       /not ordered: put "b"@3/,
     ],
     "events from before its start": [
-      (h) => tell(h, created(h, { startRevision: 4 }), 3, 4),
+      (h) => deliverEvents(h, createWatch(h, { startRevision: 4 }), 3, 4),
       /not resumable: put "b"@3/,
     ],
-    "events from before its creation": [(h) => tell(h, created(h, { startRevision: 0 }), 6), /not (ordered|unique)/],
-    "events out of range": [(h) => tell(h, created(h, { key: "b", rangeEnd: "" }), 2), /outside of the watch's range/],
-    "filtered puts": [(h) => tell(h, created(h, { noPut: true }), 2), /filtered out/],
-    "filtered deletions": [(h) => tell(h, created(h, { noDelete: true, startRevision: 5 }), 5), /filtered out/],
+    "events from before its creation": [
+      (h) => deliverEvents(h, createWatch(h, { startRevision: 0 }), 6),
+      /not (ordered|unique)/,
+    ],
+    "events out of range": [
+      (h) => deliverEvents(h, createWatch(h, { key: "b", rangeEnd: "" }), 2),
+      /outside of the watch's range/,
+    ],
+    "filtered puts": [(h) => deliverEvents(h, createWatch(h, { noPut: true }), 2), /filtered out/],
+    "filtered deletions": [
+      (h) => deliverEvents(h, createWatch(h, { noDelete: true, startRevision: 5 }), 5),
+      /filtered out/,
+    ],
     "another value": [
       (h) => {
         const events = h.events(2).map((event) => ({ ...event, kv: { ...event.kv, value: "x" } }));
-        h.tell(created(h), { type: "events", revision: 2, fragment: false, events });
+        h.deliver(createWatch(h), { type: "events", revision: 2, fragment: false, events });
       },
       /put "a"@2 "x" is told, but revision 2 is put "a"@2 "1"/,
     ],
     "a revision that there is not": [
       (h) => {
         const events = h.events(6).map((event) => ({ ...event, kv: { ...event.kv, modRevision: 9 } }));
-        h.tell(created(h), { type: "events", revision: 9, fragment: false, events });
+        h.deliver(createWatch(h), { type: "events", revision: 9, fragment: false, events });
       },
       /revision 9 was told, but the log ends at 6/,
     ],
     "an event newer than the header": [
-      (h) => tell(h, created(h), 2, 3, 2),
+      (h) => deliverEvents(h, createWatch(h), 2, 3, 2),
       /put "b"@3 "2" is newer than the header, 2/,
     ],
     "what is not committed yet": [
       (h) => {
-        const watch = created(h, { startRevision: 0 });
-        const moment = h.moment();
+        const watch = createWatch(h, { startRevision: 0 });
+        const moment = h.tick();
         h.run(1, put("e", "6"));
         watch.messages.push({ type: "events", moment, revision: 7, fragment: false, events: h.events(7) });
       },
@@ -244,7 +256,7 @@ describe("watch guarantees: what must not be told", () => {
     "a previous version that was not asked for": [
       (h) => {
         const events = h.changes[2]?.events ?? [];
-        h.tell(created(h, { startRevision: 4 }), { type: "events", revision: 4, fragment: false, events });
+        h.deliver(createWatch(h, { startRevision: 4 }), { type: "events", revision: 4, fragment: false, events });
       },
       /previous version, which was not asked for/,
     ],
@@ -254,7 +266,7 @@ describe("watch guarantees: what must not be told", () => {
           ...event,
           prevKv: event.prevKv && { ...event.prevKv, value: "x" },
         }));
-        h.tell(created(h, { startRevision: 4, prevKv: true }), {
+        h.deliver(createWatch(h, { startRevision: 4, prevKv: true }), {
           type: "events",
           revision: 4,
           fragment: false,
@@ -264,21 +276,21 @@ describe("watch guarantees: what must not be told", () => {
       /with "a"="x"@2 .* as the previous version, but it was "a"="1"@2/,
     ],
     "no previous version": [
-      (h) => tell(h, created(h, { startRevision: 4, prevKv: true }), 4),
+      (h) => deliverEvents(h, createWatch(h, { startRevision: 4, prevKv: true }), 4),
       /without a previous version, but it was "a"="1"@2/,
     ],
-    "a compaction that was not": [(h) => cancel(h, created(h), 4), /because 4 is compacted, but nothing was/],
+    "a compaction that was not": [(h) => cancel(h, createWatch(h), 4), /because 4 is compacted, but nothing was/],
     "a compaction that went not as far": [
       (h) => {
         h.run(1, { type: "compact", revision: 3 });
-        cancel(h, created(h), 4);
+        cancel(h, createWatch(h), 4);
       },
       /because 4 is compacted, but only 3 was/,
     ],
     "a compaction that takes nothing it needs": [
       (h) => {
-        const watch = created(h);
-        tell(h, watch, 2, 4);
+        const watch = createWatch(h);
+        deliverEvents(h, watch, 2, 4);
         h.run(1, { type: "compact", revision: 5 });
         cancel(h, watch, 5);
       },
@@ -286,20 +298,20 @@ describe("watch guarantees: what must not be told", () => {
     ],
     "anything after it was canceled": [
       (h) => {
-        const watch = created(h);
+        const watch = createWatch(h);
         cancel(h, watch, 0);
-        tell(h, watch, 2);
+        deliverEvents(h, watch, 2);
       },
       /"events" came after the watch was canceled/,
     ],
-    "anything before it was created": [(h) => tell(h, h.watch(), 2), /before the watch was created/],
-    "that it was created twice": [(h) => h.tell(created(h), { type: "created", revision: 6 }), /created twice/],
+    "anything before it was created": [(h) => deliverEvents(h, h.watch(), 2), /before the watch was created/],
+    "that it was created twice": [(h) => h.deliver(createWatch(h), { type: "created", revision: 6 }), /created twice/],
     "events that are none": [
-      (h) => h.tell(created(h), { type: "events", revision: 2, fragment: false, events: [] }),
+      (h) => h.deliver(createWatch(h), { type: "events", revision: 2, fragment: false, events: [] }),
       /no event/,
     ],
   };
-  for (const [name, [make, message]] of Object.entries(wrong)) {
+  for (const [name, [make, message]] of Object.entries(invalidCases)) {
     it(name, () => {
       const h = withChanges();
       make(h);
@@ -309,10 +321,10 @@ describe("watch guarantees: what must not be told", () => {
 
   it("tells the messages before, no more than a screen", () => {
     const h = withChanges();
-    const watch = created(h, { startRevision: 0 });
+    const watch = createWatch(h, { startRevision: 0 });
     for (let n = 0; n < 40; n++) {
       h.run(1, put("e", String(n)));
-      if (n !== 38) tell(h, watch, h.store.revision);
+      if (n !== 38) deliverEvents(h, watch, h.store.revision);
     }
     const lines = check(h).split("\n");
     assert.match(lines[0] ?? "", /^the watch of client 1 at member 1 on \["a", "z"\) from its creation: a gap/);
@@ -320,7 +332,7 @@ describe("watch guarantees: what must not be told", () => {
   });
 });
 
-const spoilers: Record<string, (messages: WatchMessage[], random: SeededRandom) => boolean> = {
+const messageMutations: Record<string, (messages: WatchMessage[], random: SeededRandom) => boolean> = {
   "a lost message": (messages, random) => {
     // A lost last message might only be late.
     const at = pickEvents(messages.slice(0, -1), random);
@@ -357,25 +369,25 @@ const spoilers: Record<string, (messages: WatchMessage[], random: SeededRandom) 
 };
 
 function pickEvents(messages: readonly WatchMessage[], random: SeededRandom): number {
-  const places = messages.flatMap(({ type }, at) => (type === "events" ? [at] : []));
-  return places[random.below(Math.max(1, places.length))] ?? -1;
+  const indexes = messages.flatMap(({ type }, at) => (type === "events" ? [at] : []));
+  return indexes[random.below(Math.max(1, indexes.length))] ?? -1;
 }
 
-function spoil({ history, truth }: RandomHistory, name: string, random: SeededRandom): RandomHistory | null {
+function mutateWatch({ history, reference }: RandomHistory, name: string, random: SeededRandom): RandomHistory | null {
   const watches = history.watches.map((watch) => ({ ...watch, messages: [...watch.messages] }));
-  const isSpoiled = watches.some(({ messages }) => spoilers[name]?.(messages, random) === true);
-  return isSpoiled ? { history: { ...history, watches }, truth } : null;
+  const isMutated = watches.some(({ messages }) => messageMutations[name]?.(messages, random) === true);
+  return isMutated ? { history: { ...history, watches }, reference } : null;
 }
 
 describe("watch guarantees, by chance", () => {
-  for (const name of Object.keys(spoilers)) {
+  for (const name of Object.keys(messageMutations)) {
     it(`finds ${name}`, () => {
       let found = 0;
       for (let seed = 1; seed <= 20; seed++) {
-        const spoiled = spoil(randomHistory({ seed, calls: 300, keys: 8 }), name, new SeededRandom(seed));
-        if (spoiled === null) continue;
+        const mutated = mutateWatch(randomHistory({ seed, calls: 300, keys: 8 }), name, new SeededRandom(seed));
+        if (mutated === null) continue;
         found += 1;
-        assert.notEqual(watchGuarantees.check(spoiled.history, spoiled.truth), null, `seed ${seed}`);
+        assert.notEqual(watchGuarantees.check(mutated.history, mutated.reference), null, `seed ${seed}`);
       }
       assert.ok(found > 10, `only ${found} histories`);
     });

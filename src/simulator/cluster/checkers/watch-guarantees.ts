@@ -10,21 +10,21 @@
  *   cancelled because of them.
  */
 import type { ByteString, WatchEvent } from "../../../shared/wire/kv.ts";
-import type { HistoryChecker, TrueChange, Violation, WatchMessage, WatchRecord } from "../history.ts";
+import type { CommittedChange, HistoryChecker, Violation, WatchMessage, WatchRecord } from "../history.ts";
 import { alignedTable, kvText, quoted, rangeText, violation } from "./describe.ts";
 import { isInRange, type KeyRange } from "./key-range.ts";
 import { isSame, isSameOrNone } from "./key-values.ts";
-import { FIRST_REVISION, TrueStore } from "./reference-store.ts";
+import { FIRST_REVISION, ReferenceStore } from "./reference-store.ts";
 
 const NAME = "watch guarantees";
 /** Messages told before the one that is wrong. */
-const TOLD_BEFORE = 12;
+const CONTEXT_MESSAGES = 12;
 
 export const watchGuarantees: HistoryChecker = {
   name: NAME,
   source: "etcd docs, API guarantees: watch APIs",
-  check({ watches }, truth) {
-    const store = new TrueStore(truth);
+  check({ watches }, reference) {
+    const store = new ReferenceStore(reference);
     for (const watch of watches) {
       const found = new WatchReplay(watch, store).run();
       if (found !== null) return found;
@@ -44,18 +44,18 @@ type EventsMessage = Extract<WatchMessage, { type: "events" }>;
 /** A watch, message by message, beside the events it should be told. */
 class WatchReplay {
   readonly #watch: WatchRecord;
-  readonly #store: TrueStore;
+  readonly #store: ReferenceStore;
   readonly #range: KeyRange;
   /** The next event to be told is the `#at`th of those of this revision that the watch is for. */
   #revision = 0;
-  #at = 0;
+  #index = 0;
   /** Everything up to here was told, as far as the client can know. */
-  #told = 0;
+  #deliveredUpTo = 0;
   #isCreated = false;
   #isFragmentOpen = false;
   #isCanceled = false;
 
-  constructor(watch: WatchRecord, store: TrueStore) {
+  constructor(watch: WatchRecord, store: ReferenceStore) {
     this.#watch = watch;
     this.#store = store;
     // An empty key stands for the first there can be.
@@ -64,33 +64,33 @@ class WatchReplay {
 
   run(): Violation | null {
     for (const [at, message] of this.#watch.messages.entries()) {
-      const wrong = this.#take(message);
-      if (wrong !== null) return this.#tell(wrong, at);
+      const problem = this.#checkMessage(message);
+      if (problem !== null) return this.#report(problem, at);
     }
     return null;
   }
 
-  #take(message: WatchMessage): string | null {
+  #checkMessage(message: WatchMessage): string | null {
     if (this.#isCanceled) return `a message of type "${message.type}" came after the watch was canceled`;
-    if (message.type === "created") return this.#created(message.revision, message.moment.order);
-    if (message.type === "canceled") return this.#canceled(message);
+    if (message.type === "created") return this.#checkCreated(message.revision, message.moment.order);
+    if (message.type === "canceled") return this.#checkCanceled(message);
     if (!this.#isCreated) return `a message of type "${message.type}" came before the watch was created`;
     const early = this.#checkCommitted(message.revision, message.moment.order);
     if (early !== null) return early;
-    if (message.revision < this.#told) {
-      return `not ordered: revision ${message.revision} came after everything up to ${this.#told} had been told`;
+    if (message.revision < this.#deliveredUpTo) {
+      return `not ordered: revision ${message.revision} came after everything up to ${this.#deliveredUpTo} had been told`;
     }
-    if (message.type === "events") return this.#events(message);
+    if (message.type === "events") return this.#checkEvents(message);
     if (this.#isFragmentOpen) return "not atomic: progress came between the fragments of a revision";
-    return this.#bookmark(message.revision, "progress");
+    return this.#checkBookmark(message.revision, "progress");
   }
 
-  #created(revision: number, order: number): string | null {
+  #checkCreated(revision: number, order: number): string | null {
     if (this.#isCreated) return "it was created twice";
     this.#isCreated = true;
     const { startRevision } = this.#watch;
     this.#revision = startRevision > 0 ? startRevision : revision + 1;
-    this.#told = startRevision > 0 ? 0 : revision;
+    this.#deliveredUpTo = startRevision > 0 ? 0 : revision;
     return this.#checkCommitted(revision, order);
   }
 
@@ -101,21 +101,21 @@ class WatchReplay {
     return change.committed.order > order ? `revision ${revision} was told before it was committed` : null;
   }
 
-  #events(message: EventsMessage): string | null {
+  #checkEvents(message: EventsMessage): string | null {
     if (message.events.length === 0) return "a message of events has no event";
     for (const event of message.events) {
-      const wrong = this.#event(event, message);
-      if (wrong !== null) return wrong;
+      const problem = this.#checkEvent(event, message);
+      if (problem !== null) return problem;
     }
     this.#isFragmentOpen = message.fragment;
     if (message.fragment) return null;
-    if (this.#at > 0 && this.#nextIn(this.#revision, this.#at) !== null) {
-      return `not atomic: the message has only the first ${this.#at} events of revision ${this.#revision}`;
+    if (this.#index > 0 && this.#watchedEventAt(this.#revision, this.#index) !== null) {
+      return `not atomic: the message has only the first ${this.#index} events of revision ${this.#revision}`;
     }
-    return this.#bookmark(message.revision, "the message's header");
+    return this.#checkBookmark(message.revision, "the message's header");
   }
 
-  #event(event: WatchEvent, message: EventsMessage): string | null {
+  #checkEvent(event: WatchEvent, message: EventsMessage): string | null {
     const { kv } = event;
     const { modRevision } = kv;
     const { startRevision, noPut, noDelete } = this.#watch;
@@ -123,81 +123,83 @@ class WatchReplay {
     if (modRevision < startRevision) return `not resumable: ${eventText(event)} is from before the watch's start`;
     const change = this.#store.change(modRevision);
     if (change === null) return `${eventText(event)} is told, but there is no revision ${modRevision}`;
-    const place = change.events.findIndex((other) => isSameEvent(other, event));
-    if (place < 0) return `${eventText(event)} is told, but revision ${modRevision} is ${eventTexts(change)}`;
+    const index = change.events.findIndex((other) => isSameEvent(other, event));
+    if (index < 0) return `${eventText(event)} is told, but revision ${modRevision} is ${eventTexts(change)}`;
     if (!isInRange(kv.key, this.#range)) return `${eventText(event)} is told, which is outside of the watch's range`;
     if (event.type === "put" ? noPut : noDelete) return `${eventText(event)} is told, which is filtered out`;
-    const previous = this.#checkPrevious(event, change.events[place] as WatchEvent, message);
+    const previous = this.#checkPrevious(event, change.events[index] as WatchEvent, message);
     if (previous !== null) return previous;
-    return this.#follow(event);
+    return this.#checkIsNext(event);
   }
 
   /** The event must be the next one. */
-  #follow(event: WatchEvent): string | null {
+  #checkIsNext(event: WatchEvent): string | null {
     const { modRevision } = event.kv;
-    if (modRevision < this.#revision || (modRevision === this.#revision && this.#isBehind(event))) {
-      return modRevision === this.#newestTold()
+    if (modRevision < this.#revision || (modRevision === this.#revision && this.#wasDelivered(event))) {
+      return modRevision === this.#lastDeliveredRevision()
         ? `not unique: ${eventText(event)} is told a second time`
         : `not ordered: ${eventText(event)} is told after later ones`;
     }
-    let next = this.#nextIn(this.#revision, this.#at);
+    let next = this.#watchedEventAt(this.#revision, this.#index);
     while (next === null && this.#revision < modRevision) {
       this.#revision += 1;
-      this.#at = 0;
-      next = this.#nextIn(this.#revision, 0);
+      this.#index = 0;
+      next = this.#watchedEventAt(this.#revision, 0);
     }
     if (next === null || !isSameEvent(next, event)) {
       const missing = next === null ? "" : eventText(next);
       return `a gap: ${eventText(event)} is told, but ${missing} was not`;
     }
-    this.#at += 1;
+    this.#index += 1;
     return null;
   }
 
   /** Whether the event is one of its revision that was told already. */
-  #isBehind(event: WatchEvent): boolean {
-    const events = this.#store.change(this.#revision)?.events.filter((other) => this.#wants(other)) ?? [];
-    return events.slice(0, this.#at).some((told) => isSameEvent(told, event));
+  #wasDelivered(event: WatchEvent): boolean {
+    const events = this.#store.change(this.#revision)?.events.filter((other) => this.#isWatched(other)) ?? [];
+    return events.slice(0, this.#index).some((delivered) => isSameEvent(delivered, event));
   }
 
-  #newestTold(): number {
-    return this.#at > 0 ? this.#revision : this.#told;
+  #lastDeliveredRevision(): number {
+    return this.#index > 0 ? this.#revision : this.#deliveredUpTo;
   }
 
-  #checkPrevious(event: WatchEvent, truth: WatchEvent, { moment }: EventsMessage): string | null {
+  #checkPrevious(event: WatchEvent, reference: WatchEvent, { moment }: EventsMessage): string | null {
     const { prevKv } = event;
-    if (prevKv === null && truth.prevKv === null) return null;
+    if (prevKv === null && reference.prevKv === null) return null;
     if (!this.#watch.prevKv) {
       return prevKv === null ? null : `${eventText(event)} is told with its previous version, which was not asked for`;
     }
-    if (isSameOrNone(prevKv, truth.prevKv)) return null;
-    const told = prevKv === null ? "without a previous version" : `with ${kvText(prevKv)} as the previous version`;
+    if (isSameOrNone(prevKv, reference.prevKv)) return null;
+    const actualText =
+      prevKv === null ? "without a previous version" : `with ${kvText(prevKv)} as the previous version`;
     // The version before a change at or below the compacted revision may be gone.
     const isCompacted = this.#store.compactedBy(moment.order) >= event.kv.modRevision;
     if (prevKv === null && isCompacted) return null;
-    const should = truth.prevKv === null ? "there was none" : `it was ${kvText(truth.prevKv)}`;
-    return `${eventText(event)} is told ${told}, but ${should}`;
+    const expectedText = reference.prevKv === null ? "there was none" : `it was ${kvText(reference.prevKv)}`;
+    return `${eventText(event)} is told ${actualText}, but ${expectedText}`;
   }
 
   /** Everything up to a revision is said to have been told. */
-  #bookmark(revision: number, what: string): string | null {
+  #checkBookmark(revision: number, source: string): string | null {
     for (; this.#revision <= revision; this.#revision += 1) {
-      const missing = this.#nextIn(this.#revision, this.#at);
-      if (missing !== null) return `not bookmarkable: ${what} says ${revision}, but ${eventText(missing)} was not told`;
-      this.#at = 0;
+      const missing = this.#watchedEventAt(this.#revision, this.#index);
+      if (missing !== null)
+        return `not bookmarkable: ${source} says ${revision}, but ${eventText(missing)} was not told`;
+      this.#index = 0;
     }
-    this.#told = Math.max(this.#told, revision);
+    this.#deliveredUpTo = Math.max(this.#deliveredUpTo, revision);
     return null;
   }
 
-  #canceled(message: Extract<WatchMessage, { type: "canceled" }>): string | null {
+  #checkCanceled(message: Extract<WatchMessage, { type: "canceled" }>): string | null {
     this.#isCanceled = true;
     const { compactRevision, moment } = message;
     if (compactRevision <= 0) return null;
     const compacted = this.#store.compactedBy(moment.order);
     if (compactRevision > compacted) {
-      const truly = compacted < 0 ? "nothing was" : `only ${compacted} was`;
-      return `it was canceled because ${compactRevision} is compacted, but ${truly}`;
+      const actual = compacted < 0 ? "nothing was" : `only ${compacted} was`;
+      return `it was canceled because ${compactRevision} is compacted, but ${actual}`;
     }
     if (this.#isCreated && this.#revision >= compactRevision) {
       return (
@@ -209,30 +211,30 @@ class WatchReplay {
   }
 
   /** The `at`th event of a revision that the watch is for. */
-  #nextIn(revision: number, at: number): WatchEvent | null {
+  #watchedEventAt(revision: number, at: number): WatchEvent | null {
     let left = at;
     for (const event of this.#store.change(revision)?.events ?? []) {
-      if (!this.#wants(event)) continue;
+      if (!this.#isWatched(event)) continue;
       if (left === 0) return event;
       left -= 1;
     }
     return null;
   }
 
-  #wants(event: WatchEvent): boolean {
+  #isWatched(event: WatchEvent): boolean {
     return isWatched(event, this.#watch);
   }
 
-  #tell(wrong: string, at: number): Violation {
+  #report(problem: string, at: number): Violation {
     const { client, member, startRevision, prevKv, noPut, noDelete, messages } = this.#watch;
     const flags = [prevKv && "previous versions", noPut && "no puts", noDelete && "no deletes"].filter(Boolean);
     const from = startRevision > 0 ? `from revision ${startRevision}` : "from its creation";
     const options = flags.length > 0 ? ` (${flags.join(", ")})` : "";
-    const who = `the watch of client ${client} at member ${member} on ${rangeText(this.#watch)} ${from}${options}`;
-    const first = Math.max(0, at - TOLD_BEFORE);
+    const description = `the watch of client ${client} at member ${member} on ${rangeText(this.#watch)} ${from}${options}`;
+    const first = Math.max(0, at - CONTEXT_MESSAGES);
     const table = alignedTable(messages.slice(first, at + 1).map(messageRow));
     const before = first === 0 ? [] : [`(${first} messages before)`];
-    return violation(NAME, `${who}: ${wrong}`, [...before, ...table]);
+    return violation(NAME, `${description}: ${problem}`, [...before, ...table]);
   }
 }
 
@@ -260,6 +262,6 @@ function eventText({ type, kv }: WatchEvent): string {
   return type === "put" ? `put ${at(kv.key)} ${quoted(kv.value)}` : `delete ${at(kv.key)}`;
 }
 
-function eventTexts({ events }: TrueChange): string {
+function eventTexts({ events }: CommittedChange): string {
   return events.map(eventText).join(", ");
 }

@@ -16,7 +16,7 @@ import { CLIENT_PORT } from "../world/member-endpoint.ts";
 import { type Keepalive, networkDialler } from "./network-channel.ts";
 import { WriteErrors } from "./write-errors.ts";
 
-export interface ProgramOptions {
+export interface ClientProcessOptions {
   readonly machine: VirtualMachine;
   /** Of the members it may talk to, whether they are there or not. */
   readonly hosts: readonly string[];
@@ -31,7 +31,7 @@ export interface ProgramOptions {
 }
 
 /** One life of a program. */
-export interface ProgramLife {
+export interface ClientIncarnation {
   /** `p1.3`: the third life of the program p1. */
   readonly name: string;
   readonly machine: VirtualMachine;
@@ -42,15 +42,15 @@ export interface ProgramLife {
   readonly quorate: Quorate;
 }
 
-export class Program {
+export class ClientProcess {
   readonly name: string;
   readonly machine: VirtualMachine;
   readonly writeErrors: WriteErrors;
-  readonly #options: ProgramOptions;
-  #life: ProgramLife | null = null;
-  #lives = 0;
+  readonly #options: ClientProcessOptions;
+  #incarnation: ClientIncarnation | null = null;
+  #incarnationCount = 0;
 
-  constructor(options: ProgramOptions) {
+  constructor(options: ClientProcessOptions) {
     this.name = options.machine.name;
     this.machine = options.machine;
     this.writeErrors = new WriteErrors(new SeededRandom(options.seed ?? 0));
@@ -58,12 +58,12 @@ export class Program {
   }
 
   /** Null: it does not run. */
-  get life(): ProgramLife | null {
-    return this.#life;
+  get incarnation(): ClientIncarnation | null {
+    return this.#incarnation;
   }
 
-  start(): ProgramLife {
-    assert(this.#life === null, `${this.name} runs already: kill it before it is started again`);
+  start(): ClientIncarnation {
+    assert(this.#incarnation === null, `${this.name} runs already: kill it before it is started again`);
     const { machine, hosts, limits, keepalive, sessionTtlMs, transactions = {}, logger } = this.#options;
     const { environment, process } = machine.boot(logger);
     const { network, clock, random } = environment;
@@ -72,21 +72,21 @@ export class Program {
     );
     const store = new RemoteStore({ ...limits, diallers, clock, random });
     const quorate = new Quorate(store, { sessionTtlMs, transactions, defaultTimeoutMs: Number.POSITIVE_INFINITY });
-    const name = `${this.name}.${++this.#lives}`;
-    const life = { name, machine, process, clock, network, keepalive, quorate };
-    this.#life = life;
-    return life;
+    const name = `${this.name}.${++this.#incarnationCount}`;
+    const incarnation = { name, machine, process, clock, network, keepalive, quorate };
+    this.#incarnation = incarnation;
+    return incarnation;
   }
 
   /** kill -9. */
   kill(): void {
-    this.#life = null;
+    this.#incarnation = null;
     this.machine.kill();
   }
 
   /** Its connections are not even closed. */
   crash(): void {
-    this.#life = null;
+    this.#incarnation = null;
     this.machine.crash();
   }
 }

@@ -18,7 +18,7 @@ import type { Method } from "../../../shared/wire/methods.ts";
 import {
   decodeReason,
   encodeFrame,
-  encodeHead,
+  encodeHeaders,
   type Frame,
   FrameKind,
   FrameReader,
@@ -53,8 +53,8 @@ export function networkDialler(address: Address, { network, clock, keepalive }: 
 }
 
 /** A call or a stream that has not ended. */
-interface Open {
-  take(frame: Frame): void;
+interface OpenCall {
+  onFrame(frame: Frame): void;
   fail(failure: CallFailure): void;
 }
 
@@ -63,24 +63,24 @@ class NetworkChannel implements Channel {
   readonly #connection: Connection;
   readonly #clock: Clock;
   readonly #reader = new FrameReader();
-  readonly #open = new Map<number, Open>();
-  #lost: ((reason: Error) => void) | null = null;
+  readonly #open = new Map<number, OpenCall>();
+  #onLost: ((reason: Error) => void) | null = null;
   readonly #keepalive: Keepalive;
-  #calls = 0;
-  #over = false;
-  #heardAt: number;
-  #look: Scheduled | null = null;
+  #lastCallId = 0;
+  #closed = false;
+  #lastReceivedAt: number;
+  #keepaliveTimer: Scheduled | null = null;
 
   constructor(endpoint: string, connection: Connection, clock: Clock, keepalive: Keepalive) {
     this.endpoint = endpoint;
     this.#connection = connection;
     this.#clock = clock;
     this.#keepalive = keepalive;
-    this.#heardAt = clock.now();
-    this.#lookIn(keepalive.timeMs);
+    this.#lastReceivedAt = clock.now();
+    this.#scheduleKeepalive(keepalive.timeMs);
     connection.onData((chunk) => {
-      this.#heardAt = clock.now();
-      for (const frame of this.#reader.take(chunk)) this.#open.get(frame.call)?.take(frame);
+      this.#lastReceivedAt = clock.now();
+      for (const frame of this.#reader.take(chunk)) this.#open.get(frame.call)?.onFrame(frame);
     });
     connection.onClose((reason) => this.#close(reason ?? new Error("the member closed the connection")));
   }
@@ -90,36 +90,36 @@ class NetworkChannel implements Channel {
     request: Request,
     { timeoutMs, signal, metadata = {} }: ChannelCall,
   ): Promise<Response> {
-    if (this.#over) return Promise.reject(unavailable(this.endpoint, "the connection was lost", false));
+    if (this.#closed) return Promise.reject(unavailable(this.endpoint, "the connection was lost", false));
     if (signal?.aborted === true) return Promise.reject(givenUp(this.endpoint, false));
     const bytes = method.encode(request);
     const { promise, resolve, reject } = Promise.withResolvers<Response>();
-    const id = ++this.#calls;
-    const over = (): void => {
+    const id = ++this.#lastCallId;
+    const cleanUp = (): void => {
       this.#open.delete(id);
       timer.cancel();
       signal?.removeEventListener("abort", abort);
     };
     const fail = (failure: CallFailure): void => {
-      over();
+      cleanUp();
       reject(failure);
     };
-    const giveUp = (failure: CallFailure): void => {
+    const cancel = (failure: CallFailure): void => {
       this.#send(id, FrameKind.cancel, NO_PAYLOAD);
       fail(failure);
     };
-    const abort = (): void => giveUp(givenUp(this.endpoint, true));
-    const timer = this.#clock.after(timeoutMs, () => giveUp(overdue(this.endpoint, true)));
+    const abort = (): void => cancel(givenUp(this.endpoint, true));
+    const timer = this.#clock.after(timeoutMs, () => cancel(overdue(this.endpoint, true)));
     signal?.addEventListener("abort", abort, { once: true });
     this.#open.set(id, {
       fail,
-      take: ({ kind, payload }) => {
-        if (kind !== FrameKind.answer) return fail(this.#failureOf(kind, payload));
-        over();
+      onFrame: ({ kind, payload }) => {
+        if (kind !== FrameKind.response) return fail(this.#failureOf(kind, payload));
+        cleanUp();
         resolve(method.decode(payload));
       },
     });
-    this.#send(id, FrameKind.call, encodeHead({ path: method.path, metadata }, bytes));
+    this.#send(id, FrameKind.call, encodeHeaders({ path: method.path, metadata }, bytes));
     return promise;
   }
 
@@ -128,7 +128,7 @@ class NetworkChannel implements Channel {
     events: StreamEvents<Response>,
     metadata: Readonly<Record<string, string>> = {},
   ): OutboundStream<Request> {
-    const id = ++this.#calls;
+    const id = ++this.#lastCallId;
     /** Replies that wait for `resume`; null: there is no need to wait. */
     let waiting: Uint8Array[] | null = null;
     const reply = (payload: Uint8Array): void => {
@@ -144,13 +144,13 @@ class NetworkChannel implements Channel {
     };
     this.#open.set(id, {
       fail: end,
-      take: ({ kind, payload }) => {
+      onFrame: ({ kind, payload }) => {
         if (kind === FrameKind.message) reply(payload);
         else end(kind === FrameKind.end && payload.length === 0 ? null : this.#failureOf(kind, payload));
       },
     });
-    if (this.#over) this.#clock.soon(() => end(unavailable(this.endpoint, "the connection was lost", false)));
-    else this.#send(id, FrameKind.stream, encodeHead({ path: method.path, metadata }));
+    if (this.#closed) this.#clock.soon(() => end(unavailable(this.endpoint, "the connection was lost", false)));
+    else this.#send(id, FrameKind.stream, encodeHeaders({ path: method.path, metadata }));
     return {
       send: (request) => {
         if (this.#open.has(id)) this.#send(id, FrameKind.message, method.encode(request));
@@ -159,9 +159,9 @@ class NetworkChannel implements Channel {
         waiting ??= [];
       },
       resume: () => {
-        const late = waiting ?? [];
+        const buffered = waiting ?? [];
         waiting = null;
-        for (const payload of late) if (this.#open.has(id)) reply(payload);
+        for (const payload of buffered) if (this.#open.has(id)) reply(payload);
       },
       cancel: () => {
         if (this.#open.delete(id)) this.#send(id, FrameKind.cancel, NO_PAYLOAD);
@@ -170,39 +170,39 @@ class NetworkChannel implements Channel {
   }
 
   onLost(handle: (reason: Error) => void): void {
-    this.#lost = handle;
+    this.#onLost = handle;
     // Like the gRPC channel, report a loss that happened before the handler was set.
-    if (this.#over) this.#clock.soon(() => this.#lost?.(new Error("the connection was lost")));
+    if (this.#closed) this.#clock.soon(() => this.#onLost?.(new Error("the connection was lost")));
   }
 
   close(): void {
-    this.#lost = null;
+    this.#onLost = null;
     this.#connection.destroy();
     this.#close(new Error("closed"));
   }
 
   #send(call: number, kind: FrameKind, payload: Uint8Array): void {
-    if (!this.#over) this.#connection.write([encodeFrame({ call, kind, payload })]);
+    if (!this.#closed) this.#connection.write([encodeFrame({ call, kind, payload })]);
   }
 
   #close(reason: Error): void {
-    if (this.#over) return;
-    this.#over = true;
-    this.#look?.cancel();
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#keepaliveTimer?.cancel();
     for (const open of this.#open.values()) open.fail(unavailable(this.endpoint, reason.message, true));
-    this.#lost?.(reason);
+    this.#onLost?.(reason);
   }
 
-  #lookIn(delayMs: number): void {
-    this.#look = this.#clock.after(delayMs, () => {
+  #scheduleKeepalive(delayMs: number): void {
+    this.#keepaliveTimer = this.#clock.after(delayMs, () => {
       const { timeMs, timeoutMs } = this.#keepalive;
-      const silentMs = this.#clock.now() - this.#heardAt;
+      const silentMs = this.#clock.now() - this.#lastReceivedAt;
       if (silentMs >= timeMs + timeoutMs) {
         this.#connection.destroy();
         return this.#close(new Error(`nothing came for ${silentMs} ms`));
       }
       if (silentMs >= timeMs) this.#send(0, FrameKind.ping, NO_PAYLOAD);
-      this.#lookIn(silentMs >= timeMs ? timeoutMs : timeMs - silentMs);
+      this.#scheduleKeepalive(silentMs >= timeMs ? timeoutMs : timeMs - silentMs);
     });
   }
 

@@ -57,21 +57,23 @@ export class WriteErrors {
     if (needsSpace && this.full) {
       // A rejection takes a round trip too.
       await channel.call(methods.txn, { compare: [], success: [], failure: [] }, call);
-      throw answered(etcdErrors.noSpace);
+      throw responseFailure(etcdErrors.noSpace);
     }
-    if (has("put") && this.drops?.(request as TxnRequest, "request") === true) throw answered(etcdErrors.timeout);
+    if (has("put") && this.drops?.(request as TxnRequest, "request") === true)
+      throw responseFailure(etcdErrors.timeout);
     const response = await channel.call(method, request, call);
-    if (has("put") && this.drops?.(request as TxnRequest, "response") === true) throw answered(etcdErrors.timeout);
-    if (needsSpace && this.full) throw answered(etcdErrors.noSpace);
+    if (has("put") && this.drops?.(request as TxnRequest, "response") === true)
+      throw responseFailure(etcdErrors.timeout);
+    if (needsSpace && this.full) throw responseFailure(etcdErrors.noSpace);
     const deletes = path === methods.deleteRange.path || path === methods.leaseRevoke.path || has("deleteRange");
     if (!(needsSpace || deletes) || !this.#random.chance(this.share)) return response;
-    throw answered(
+    throw responseFailure(
       needsSpace && this.#random.chance(NO_SPACE_SHARE) ? etcdErrors.noSpace : pick(this.#random, AFTER_APPLY),
     );
   }
 }
 
-function answered(make: typeof etcdErrors.noSpace): CallFailure {
+function responseFailure(make: typeof etcdErrors.noSpace): CallFailure {
   const { status, message } = make();
   return CallFailure.answered(status, message);
 }

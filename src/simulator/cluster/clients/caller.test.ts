@@ -5,7 +5,7 @@ import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { settle } from "../../virtual/testing/settle.ts";
 import type { Call } from "../history.ts";
 import { drawPlan } from "../plan/draw.ts";
-import { Line } from "../world/client-link.ts";
+import { ClientLink } from "../world/client-link.ts";
 import { World } from "../world/world.ts";
 import { Caller } from "./caller.ts";
 
@@ -18,17 +18,17 @@ test("a call counts for the process that took it, not for the one that ran when 
   assert.ok(await timeline.run(20_000, () => member.serving && world.leader !== null));
   const { recorder } = observer;
   const random = new SeededRandom(1);
-  const caller = new Caller({ client: 1, world, recorder, random, patienceMs: 20_000 });
-  const wayMs = 2_000;
-  caller.pin(new Line({ timeline, random, member, minDelayMs: wayMs, maxDelayMs: wayMs }));
+  const caller = new Caller({ client: 1, world, recorder, random, timeoutMs: 20_000 });
+  const latencyMs = 2_000;
+  caller.pin(new ClientLink({ timeline, random, member, minDelayMs: latencyMs, maxDelayMs: latencyMs }));
 
   member.die(false);
   const calls: Call[] = [];
   caller.call({ type: "range", request: rangeRequest("k", { serializable: true }) }, (_, call) => calls.push(call));
   member.start();
   assert.ok(await timeline.run(20_000, () => calls.length > 0));
-  const [{ life, member: id, outcome } = {}] = calls;
+  const [{ incarnation, member: id, outcome } = {}] = calls;
   assert.equal(outcome?.type, "answered");
-  assert.equal(life, 2);
+  assert.equal(incarnation, 2);
   assert.equal(id, member.id);
 });

@@ -4,9 +4,9 @@
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { Call, ClientRequest, Outcome } from "../history.ts";
-import type { Ending, Line } from "../world/client-link.ts";
+import type { CallEnd, ClientLink } from "../world/client-link.ts";
 import type { World } from "../world/world.ts";
-import { decodeAnswer, encodeRequest } from "./codec.ts";
+import { decodeResponse, encodeRequest } from "./codec.ts";
 import type { Recorder } from "./recorder.ts";
 
 /** What etcd's errors begin with after which a write may or may not have been made. */
@@ -18,7 +18,7 @@ export interface CallerOptions {
   readonly world: World;
   readonly recorder: Recorder;
   readonly random: SeededRandom;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
 }
 
 export class Caller {
@@ -26,8 +26,8 @@ export class Caller {
   readonly world: World;
   readonly recorder: Recorder;
   readonly random: SeededRandom;
-  readonly #patienceMs: number;
-  #line: Line | null = null;
+  readonly #timeoutMs: number;
+  #link: ClientLink | null = null;
   #pinned = false;
 
   constructor(options: CallerOptions) {
@@ -35,71 +35,71 @@ export class Caller {
     this.world = options.world;
     this.recorder = options.recorder;
     this.random = options.random;
-    this.#patienceMs = options.patienceMs;
+    this.#timeoutMs = options.timeoutMs;
   }
 
   /** Talks to this member from now on, whatever it answers. */
-  pin(line: Line): void {
+  pin(link: ClientLink): void {
     this.#pinned = true;
-    this.#line = line;
+    this.#link = link;
   }
 
   /** The member it talks to now. */
-  get line(): Line {
-    this.#line ??= this.world.lineTo(this.random);
-    return this.#line;
+  get link(): ClientLink {
+    this.#link ??= this.world.linkToRandomMember(this.random);
+    return this.#link;
   }
 
   /** Next time, another member. */
-  moveOn(): void {
-    if (!this.#pinned) this.#line = null;
+  failOver(): void {
+    if (!this.#pinned) this.#link = null;
   }
 
   /** `done` comes exactly once, in a later event. */
   call(request: ClientRequest, done: (outcome: Outcome, call: Call) => void): void {
-    const { line, world, recorder } = this;
-    const record = recorder.invoked(this.client, line.member, request);
+    const { link, world, recorder } = this;
+    const record = recorder.invoked(this.client, link.member, request);
     const { path, bytes } = encodeRequest(request);
-    let over = false;
-    let answer: Uint8Array | null = null;
+    let finished = false;
+    let response: Uint8Array | null = null;
     const finish = (outcome: Outcome): void => {
-      if (over) return;
-      over = true;
-      patience.cancel();
-      recorder.returned(record, outcome, { member: line.member.id, life: call.life });
-      const who = `c${this.client}`;
-      world.trace.note(who, `#${record.id} ${request.type} ${outcome.type}`);
-      world.trace.say(who, () => `   ${describeOutcome(outcome)}`);
-      if (outcome.type === "unknown" || (outcome.type === "refused" && outcome.code === UNAVAILABLE)) this.moveOn();
+      if (finished) return;
+      finished = true;
+      timer.cancel();
+      recorder.returned(record, outcome, { member: link.member.id, incarnation: call.incarnation });
+      const source = `c${this.client}`;
+      world.trace.note(source, `#${record.id} ${request.type} ${outcome.type}`);
+      world.trace.annotate(source, () => `   ${describeOutcome(outcome)}`);
+      if (outcome.type === "unknown" || (outcome.type === "refused" && outcome.code === UNAVAILABLE)) this.failOver();
       done(outcome, record);
     };
-    world.trace.note(`c${this.client}`, `#${record.id} ${request.type} to ${line.member.name}`);
-    const call = line.call(path, bytes, {
+    world.trace.note(`c${this.client}`, `#${record.id} ${request.type} to ${link.member.name}`);
+    const call = link.call(path, bytes, {
       message: (message) => {
-        answer = message;
+        response = message;
         world.trace.bytes(message);
         // A keep-alive stream stays open: its first answer is all that is wanted of it.
         if (request.type === "leaseKeepAlive") {
-          finish({ type: "answered", ...decodeAnswer(request.type, message) });
+          finish({ type: "answered", ...decodeResponse(request.type, message) });
           call.cancel();
         }
       },
-      end: (ending) => finish(outcomeOf(request.type, ending, answer)),
+      end: (end) => finish(outcomeOf(request.type, end, response)),
     });
-    const patience = world.timeline.at(world.timeline.now + this.#patienceMs, () => {
+    const timer = world.timeline.at(world.timeline.now + this.#timeoutMs, () => {
       finish({ type: "unknown", message: "the client gave up" });
       call.cancel();
     });
   }
 }
 
-function outcomeOf(type: ClientRequest["type"], ending: Ending, answer: Uint8Array | null): Outcome {
-  switch (ending.type) {
+function outcomeOf(type: ClientRequest["type"], end: CallEnd, response: Uint8Array | null): Outcome {
+  switch (end.type) {
     case "ok":
-      if (answer === null) return { type: "unknown", message: "ended without an answer" };
-      return { type: "answered", ...decodeAnswer(type, answer) };
+      if (response === null) return { type: "unknown", message: "ended without an answer" };
+      return { type: "answered", ...decodeResponse(type, response) };
     case "error": {
-      const { status, message } = ending.error;
+      const { status, message } = end.error;
       return AMBIGUOUS.test(message) ? { type: "unknown", message } : { type: "refused", code: status, message };
     }
     case "refused":

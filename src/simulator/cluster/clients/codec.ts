@@ -23,17 +23,17 @@ import {
 } from "../../../shared/wire/kv-codec.ts";
 import type { ClientRequest, ClientResult } from "../history.ts";
 
-export interface Encoded {
+export interface EncodedRequest {
   readonly path: string;
   readonly bytes: Uint8Array;
 }
 
-export interface Answered {
+export interface DecodedResponse {
   readonly revision: number;
   readonly result: ClientResult;
 }
 
-export function encodeRequest(request: ClientRequest): Encoded {
+export function encodeRequest(request: ClientRequest): EncodedRequest {
   switch (request.type) {
     case "range":
       return { path: "/etcdserverpb.KV/Range", bytes: encodeRangeRequest(request.request) };
@@ -62,7 +62,7 @@ export function encodeRequest(request: ClientRequest): Encoded {
   }
 }
 
-export function decodeAnswer(type: ClientRequest["type"], bytes: Uint8Array): Answered {
+export function decodeResponse(type: ClientRequest["type"], bytes: Uint8Array): DecodedResponse {
   switch (type) {
     case "range": {
       const { header, result } = decodeRangeResponse(bytes);

@@ -14,10 +14,10 @@ import { KEY_PREFIX } from "./kv-client.ts";
 /** Longest pause between two reads. */
 const PAUSE_MS = 60;
 /** The chance that it goes where others go. */
-const MOVE_CHANCE = 0.1;
+const SWITCH_PROBABILITY = 0.1;
 /** Of a call that is about its lease, and of a renewal to be the last. */
-const LEASE_CHANCE = 0.3;
-const LAST_CHANCE = 0.2;
+const LEASE_CALL_PROBABILITY = 0.3;
+const LAST_RENEWAL_PROBABILITY = 0.2;
 
 export class FreshReader {
   readonly #caller: Caller;
@@ -26,7 +26,7 @@ export class FreshReader {
   #member: WorldMember | null = null;
   readonly #ttl: number;
   #lease: LeaseId = 0n;
-  #granted = 0;
+  #grantCount = 0;
 
   /** @param ttl seconds, of its leases. */
   constructor(caller: Caller, ttl: number) {
@@ -39,10 +39,10 @@ export class FreshReader {
     const { world } = this.#caller;
     world.later(this.#random.between(1, PAUSE_MS), () => {
       if (this.#stopped) return;
-      this.#choose();
-      const request = this.#draw();
+      this.#chooseMember();
+      const request = this.#randomRequest();
       this.#caller.call(request, (outcome) => {
-        this.#learn(request, outcome);
+        this.#handleOutcome(request, outcome);
         this.start();
       });
     });
@@ -52,28 +52,28 @@ export class FreshReader {
     this.#stopped = true;
   }
 
-  #draw(): ClientRequest {
-    if (!this.#random.chance(LEASE_CHANCE)) return { type: "range", request: rangeRequest(`${KEY_PREFIX}0`) };
+  #randomRequest(): ClientRequest {
+    if (!this.#random.chance(LEASE_CALL_PROBABILITY)) return { type: "range", request: rangeRequest(`${KEY_PREFIX}0`) };
     if (this.#lease !== 0n) return { type: "leaseKeepAlive", id: this.#lease };
-    const id = BigInt(this.#caller.client) * 1_000_000n + BigInt(++this.#granted);
+    const id = BigInt(this.#caller.client) * 1_000_000n + BigInt(++this.#grantCount);
     return { type: "leaseGrant", id, ttl: this.#ttl };
   }
 
-  #learn(request: ClientRequest, outcome: Outcome): void {
+  #handleOutcome(request: ClientRequest, outcome: Outcome): void {
     if (outcome.type !== "answered") return;
     const { result } = outcome;
     if (request.type === "leaseGrant") this.#lease = request.id;
-    else if (result.type === "leaseKeepAlive" && (result.ttl <= 0 || this.#random.chance(LAST_CHANCE)))
+    else if (result.type === "leaseKeepAlive" && (result.ttl <= 0 || this.#random.chance(LAST_RENEWAL_PROBABILITY)))
       this.#lease = 0n;
   }
 
   /** Stays with a leader for some reads after it was deposed. */
-  #choose(): void {
+  #chooseMember(): void {
     const { world } = this.#caller;
     const { leader } = world;
-    const stay = this.#member !== null && this.#member.up && !this.#random.chance(MOVE_CHANCE);
+    const stay = this.#member !== null && this.#member.up && !this.#random.chance(SWITCH_PROBABILITY);
     if (stay || leader === null || leader === this.#member) return;
     this.#member = leader;
-    this.#caller.pin(world.lineToMember(leader));
+    this.#caller.pin(world.linkToMember(leader));
   }
 }

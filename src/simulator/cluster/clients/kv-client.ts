@@ -22,11 +22,11 @@ const NO_LEASE = 404n;
 /** A revision that no run reaches. */
 const FAR_REVISION = 2 ** 40;
 
-export function putRequest(key: ByteString, value: ByteString, given: Partial<PutRequest> = {}): PutRequest {
-  return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false, ...given };
+export function putRequest(key: ByteString, value: ByteString, overrides: Partial<PutRequest> = {}): PutRequest {
+  return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false, ...overrides };
 }
 
-export function compare(target: number, key: ByteString, given: Partial<Compare> = {}): Compare {
+export function compare(target: number, key: ByteString, overrides: Partial<Compare> = {}): Compare {
   return {
     result: CompareResult.equal,
     target,
@@ -37,7 +37,7 @@ export function compare(target: number, key: ByteString, given: Partial<Compare>
     modRevision: 0,
     value: "",
     lease: 0n,
-    ...given,
+    ...overrides,
   };
 }
 
@@ -65,8 +65,8 @@ export class KvClient {
     const pause = this.#random.between(0, this.#plan.thinkMs);
     world.timeline.at(world.timeline.now + pause, () => {
       if (this.#stopped) return;
-      this.#caller.call(this.#draw(), (outcome) => {
-        this.#learn(outcome);
+      this.#caller.call(this.#randomRequest(), (outcome) => {
+        this.#handleOutcome(outcome);
         this.start();
       });
     });
@@ -76,7 +76,7 @@ export class KvClient {
     this.#stopped = true;
   }
 
-  #draw(): ClientRequest {
+  #randomRequest(): ClientRequest {
     const random = this.#random;
     const key = this.#key();
     switch (this.#operations[random.below(this.#operations.length)] ?? "put") {
@@ -141,7 +141,7 @@ export class KvClient {
           ? { type: "deleteRange", request: { key: other, rangeEnd: "", prevKv: true } }
           : { type: "put", request: putRequest(other, this.#value(part++), { prevKv: true }) },
     );
-    if (random.chance(0.15)) return { compare: [], success: [...writes, this.#impossible(key)], failure: [] };
+    if (random.chance(0.15)) return { compare: [], success: [...writes, this.#invalidOperation(key)], failure: [] };
     const reads = [...others].map((other): RequestOp => ({ type: "range", request: rangeRequest(other) }));
     const exists = compare(CompareTarget.version, key, { result: CompareResult.greater });
     if (random.chance(0.2)) return { compare: [exists], success: reads, failure: reads.slice(0, 1) };
@@ -151,7 +151,7 @@ export class KvClient {
   }
 
   /** What a transaction is refused for, as a whole: a lease that nobody has, or a revision that is to come. */
-  #impossible(key: ByteString): RequestOp {
+  #invalidOperation(key: ByteString): RequestOp {
     if (this.#random.chance(0.5)) {
       return { type: "put", request: putRequest(`${key}+`, this.#value(9), { lease: NO_LEASE }) };
     }
@@ -166,7 +166,7 @@ export class KvClient {
     return `#${this.#caller.recorder.nextId}#${part}`.padEnd(this.#plan.valueBytes, ".");
   }
 
-  #learn(outcome: Outcome): void {
+  #handleOutcome(outcome: Outcome): void {
     if (outcome.type !== "answered") return;
     this.#revision = Math.max(this.#revision, outcome.revision);
     const { result } = outcome;

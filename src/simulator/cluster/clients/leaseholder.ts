@@ -16,10 +16,10 @@ export class Leaseholder {
   readonly #caller: Caller;
   readonly #random: SeededRandom;
   readonly #minTtl: number;
-  readonly #mostSteps: number;
+  readonly #maxSteps: number;
   #stopped = false;
   #lease: LeaseId = 0n;
-  #granted = 0;
+  #grantCount = 0;
   /** Seconds, of the lease it has. */
   #ttl = 0;
   /** Steps left until it lets go. */
@@ -29,11 +29,11 @@ export class Leaseholder {
    * @param minTtl seconds; shorter leases are not given
    * @param mostSteps as in the plan
    */
-  constructor(caller: Caller, minTtl: number, mostSteps: number) {
+  constructor(caller: Caller, minTtl: number, maxSteps: number) {
     this.#caller = caller;
     this.#random = caller.random;
     this.#minTtl = minTtl;
-    this.#mostSteps = mostSteps;
+    this.#maxSteps = maxSteps;
   }
 
   start(): void {
@@ -68,11 +68,11 @@ export class Leaseholder {
     if (choice < 0.4) return this.#renew();
     if (choice < 0.5) {
       // It sleeps until about the moment when the lease ends.
-      const endsMs = 1_000 * this.#ttl + random.between(-LAST_MOMENT_MS, LAST_MOMENT_MS);
-      return this.#later(endsMs, () => this.#renew());
+      const sleepMs = 1_000 * this.#ttl + random.between(-LAST_MOMENT_MS, LAST_MOMENT_MS);
+      return this.#later(sleepMs, () => this.#renew());
     }
-    const put = (given: Parameters<typeof putRequest>[2]): void =>
-      this.#caller.call({ type: "put", request: putRequest(key, `#${recorder.nextId}#`, given) }, next);
+    const put = (overrides: Parameters<typeof putRequest>[2]): void =>
+      this.#caller.call({ type: "put", request: putRequest(key, `#${recorder.nextId}#`, overrides) }, next);
     if (choice < 0.7) put({ lease: id });
     // The key outlives the lease.
     else if (choice < 0.76) put({});
@@ -97,12 +97,12 @@ export class Leaseholder {
   }
 
   #grant(): void {
-    const id = BigInt(this.#caller.client) * 1_000_000n + BigInt(++this.#granted);
+    const id = BigInt(this.#caller.client) * 1_000_000n + BigInt(++this.#grantCount);
     const ttl = this.#minTtl + this.#random.below(4);
     this.#caller.call({ type: "leaseGrant", id, ttl }, (outcome) => {
       if (outcome.type === "answered") this.#lease = id;
       this.#ttl = ttl;
-      this.#steps = 2 + this.#random.below(this.#mostSteps);
+      this.#steps = 2 + this.#random.below(this.#maxSteps);
       this.start();
     });
   }

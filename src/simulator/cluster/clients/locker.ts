@@ -30,7 +30,7 @@ export class Locker {
   readonly #resource: GuardedResource;
   readonly #ttl: number;
   #stopped = false;
-  #granted = 0;
+  #grantCount = 0;
 
   constructor(caller: Caller, resource: GuardedResource, ttl: number) {
     this.#caller = caller;
@@ -55,7 +55,7 @@ export class Locker {
   }
 
   #begin(): void {
-    const lease = BigInt(this.#caller.client) * 1_000_000n + 500_000n + BigInt(++this.#granted);
+    const lease = BigInt(this.#caller.client) * 1_000_000n + 500_000n + BigInt(++this.#grantCount);
     this.#caller.call({ type: "leaseGrant", id: lease, ttl: this.#ttl }, (outcome) => {
       if (outcome.type === "answered") this.#acquire(lease, 5);
       else this.start();

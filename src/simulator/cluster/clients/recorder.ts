@@ -1,6 +1,6 @@
 /** Writes down what clients see, in one sequence. */
 
-import type { Call, ClientRequest, GuardedWrite, History, Moment, Outcome, WatchRecord } from "../history.ts";
+import type { Call, ClientRequest, EventTime, GuardedWrite, History, Outcome, WatchRecord } from "../history.ts";
 import type { WorldMember } from "../world/member.ts";
 
 export class Recorder implements History {
@@ -16,7 +16,7 @@ export class Recorder implements History {
     this.clockDrift = clockDrift;
   }
 
-  moment(): Moment {
+  moment(): EventTime {
     return { at: this.#now(), order: this.#order++ };
   }
 
@@ -30,7 +30,7 @@ export class Recorder implements History {
       id: this.nextId,
       client,
       member: member.id,
-      life: 0,
+      incarnation: 0,
       request,
       invoked: this.moment(),
       returned: null,
@@ -41,10 +41,10 @@ export class Recorder implements History {
   }
 
   /** `by`: who took it, which nobody can say when it is invoked: a process may begin while it is on its way there. */
-  returned(call: Call, outcome: Outcome, by: Pick<Call, "member" | "life">): void {
+  returned(call: Call, outcome: Outcome, servedBy: Pick<Call, "member" | "incarnation">): void {
     call.returned = this.moment();
     call.outcome = outcome;
-    call.member = by.member;
-    call.life = by.life;
+    call.member = servedBy.member;
+    call.incarnation = servedBy.incarnation;
   }
 }

@@ -13,18 +13,18 @@ import {
 import type { WatchResponse } from "../../../shared/wire/kv.ts";
 import { decodeWatchResponse } from "../../../shared/wire/watch-codec.ts";
 import type { WatchRecord } from "../history.ts";
-import type { LineCall } from "../world/client-link.ts";
+import type { LinkCall } from "../world/client-link.ts";
 import type { Caller } from "./caller.ts";
 import { KEY_END, KEY_PREFIX } from "./kv-client.ts";
 
 const PATH = "/etcdserverpb.Watch/Watch";
-const AGAIN_MS = 50;
+const RECONNECT_DELAY_MS = 50;
 /** A stream on which nothing comes for so long is given up: its member may be cut off. */
 const SILENCE_MS = 4_000;
 /** In progress that was asked for. */
 const ALL_WATCHES = -1;
 /** A client that wrote down how far it was, now and then, asks again for what it was told behind that. */
-const MOST_REPEATED = 4;
+const MAX_REWIND_REVISIONS = 4;
 /** Who has cancelled a watch listens so long, at most, whether it is really over. */
 const LINGER_MS = 1_000;
 
@@ -35,9 +35,9 @@ export class WatchClient {
   readonly #random: SeededRandom;
   #stopped = false;
   #nextRevision = 0;
-  #call: LineCall | null = null;
+  #call: LinkCall | null = null;
   #record: Mutable<WatchRecord> | null = null;
-  #heardAt = 0;
+  #lastReceivedAt = 0;
   /** As the member calls the watch; null: it has not said yet. */
   #watchId: bigint | null = null;
 
@@ -47,7 +47,7 @@ export class WatchClient {
   }
 
   /** What it watches, and the revision up to which it was told everything; null: it has no watch now. */
-  get told(): { readonly watch: WatchRecord; readonly revision: number } | null {
+  get progress(): { readonly watch: WatchRecord; readonly revision: number } | null {
     return this.#record === null || this.#watchId === null
       ? null
       : { watch: this.#record, revision: this.#nextRevision - 1 };
@@ -55,11 +55,11 @@ export class WatchClient {
 
   start(): void {
     this.#open();
-    this.#fidget();
+    this.#scheduleAction();
   }
 
   /** No more whims: it only watches, and looks elsewhere if its stream breaks. */
-  calmDown(): void {
+  stopRandomActions(): void {
     this.#stopped = true;
     this.#call?.resume();
   }
@@ -70,12 +70,12 @@ export class WatchClient {
   }
 
   #open(): void {
-    const { line, recorder, client } = this.#caller;
+    const { link, recorder, client } = this.#caller;
     const random = this.#random;
     const single = random.chance(0.2);
     const record: Mutable<WatchRecord> = {
       client,
-      member: line.member.id,
+      member: link.member.id,
       key: single ? `${KEY_PREFIX}0` : KEY_PREFIX,
       rangeEnd: single ? "" : KEY_END,
       startRevision: this.#startRevision(),
@@ -88,7 +88,7 @@ export class WatchClient {
     recorder.watches.push(record);
     this.#record = record;
     this.#watchId = null;
-    this.#heardAt = this.#caller.world.timeline.now;
+    this.#lastReceivedAt = this.#caller.world.timeline.now;
     const request = encodeMessage(WatchRequestSchema, {
       requestUnion: {
         case: "createRequest",
@@ -103,27 +103,27 @@ export class WatchClient {
         },
       },
     });
-    this.#call = line.call(PATH, request, {
+    this.#call = link.call(PATH, request, {
       message: (bytes) => {
         this.#caller.world.trace.bytes(bytes);
-        this.#take(record, decodeWatchResponse(bytes));
+        this.#handleResponse(record, decodeWatchResponse(bytes));
       },
-      end: (ending) => this.#ended(record, ending.type === "error" ? ending.error.message : ending.type),
+      end: (ending) => this.#handleEnd(record, ending.type === "error" ? ending.error.message : ending.type),
     });
   }
 
   /** 0: from now on. */
   #startRevision(): number {
     const next = this.#nextRevision;
-    return next > 0 && this.#random.chance(0.3) ? Math.max(1, next - this.#random.below(MOST_REPEATED)) : next;
+    return next > 0 && this.#random.chance(0.3) ? Math.max(1, next - this.#random.below(MAX_REWIND_REVISIONS)) : next;
   }
 
-  #take(record: Mutable<WatchRecord>, response: WatchResponse): void {
+  #handleResponse(record: Mutable<WatchRecord>, response: WatchResponse): void {
     const { recorder, world, client } = this.#caller;
-    this.#heardAt = world.timeline.now;
+    this.#lastReceivedAt = world.timeline.now;
     const moment = recorder.moment();
     const { revision } = response.header;
-    world.trace.say(`c${client}`, () => `watch: ${describe(response)}`);
+    world.trace.annotate(`c${client}`, () => `watch: ${describe(response)}`);
     if (response.created && !response.canceled) {
       record.messages.push({ type: "created", moment, revision });
       this.#watchId = BigInt(response.watchId);
@@ -137,7 +137,7 @@ export class WatchClient {
       const call = this.#call;
       return this.#later(compactRevision > 0 ? 0 : this.#random.between(0, LINGER_MS), () => {
         call?.cancel();
-        this.#ended(record, "canceled");
+        this.#handleEnd(record, "canceled");
       });
     }
     if (response.created) return;
@@ -155,37 +155,37 @@ export class WatchClient {
     if (!fragment) this.#nextRevision = Math.max(this.#nextRevision, last + 1);
   }
 
-  #ended(record: Mutable<WatchRecord>, why: string): void {
+  #handleEnd(record: Mutable<WatchRecord>, reason: string): void {
     if (record.ended !== null) return;
-    record.ended = why;
+    record.ended = reason;
     if (this.#record !== record) return;
     this.#record = null;
     this.#call = null;
-    this.#caller.moveOn();
-    this.#later(AGAIN_MS, () => this.#open());
+    this.#caller.failOver();
+    this.#later(RECONNECT_DELAY_MS, () => this.#open());
   }
 
   /** What makes a watch interesting. */
-  #fidget(): void {
+  #scheduleAction(): void {
     this.#later(this.#random.between(100, 2_000), () => {
       const { timeline } = this.#caller.world;
       const call = this.#call;
       const record = this.#record;
       if (call !== null && record !== null) {
         // In peace, only a connection that is gone is an excuse for silence.
-        const patient = this.#stopped && !call.severed;
-        if (timeline.now - this.#heardAt > SILENCE_MS && !patient) {
+        const keepWaiting = this.#stopped && !call.severed;
+        if (timeline.now - this.#lastReceivedAt > SILENCE_MS && !keepWaiting) {
           call.cancel();
-          this.#ended(record, "silence");
+          this.#handleEnd(record, "silence");
         } else if (!this.#stopped) {
-          this.#whim(call, record);
+          this.#randomAction(call, record);
         }
       }
-      this.#fidget();
+      this.#scheduleAction();
     });
   }
 
-  #whim(call: LineCall, record: Mutable<WatchRecord>): void {
+  #randomAction(call: LinkCall, record: Mutable<WatchRecord>): void {
     const random = this.#random;
     if (random.chance(0.3)) {
       call.pause();
@@ -197,7 +197,7 @@ export class WatchClient {
       call.send(encodeMessage(WatchRequestSchema, { requestUnion: { case: "cancelRequest", value } }));
     } else if (random.chance(0.2)) {
       call.cancel();
-      this.#ended(record, "moved");
+      this.#handleEnd(record, "moved");
     }
   }
 }

@@ -38,7 +38,7 @@ export class Workload {
       world: this.#world,
       recorder: this.#world.observer.recorder,
       random: new SeededRandom(this.#random.uint32()),
-      patienceMs: this.#world.plan.workload.patienceMs,
+      timeoutMs: this.#world.plan.workload.patienceMs,
     });
   }
 
@@ -49,6 +49,6 @@ export class Workload {
   /** No new calls; watches go on without whims. */
   stop(): void {
     for (const client of this.#others) client.stop();
-    for (const watcher of this.watchers) watcher.calmDown();
+    for (const watcher of this.watchers) watcher.stopRandomActions();
   }
 }

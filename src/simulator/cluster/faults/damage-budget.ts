@@ -8,14 +8,14 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { knownMemberships } from "../../../server/consensus/invariant-checks/known-memberships.ts";
-import { bearable } from "../../../server/consensus/invariant-checks/quorum.ts";
+import { faultTolerance } from "../../../server/consensus/invariant-checks/quorum.ts";
 import type { WorldMember } from "../world/member.ts";
 import type { World } from "../world/world.ts";
 
-export class Atlas {
+export class DamageBudget {
   readonly #world: World;
   /** The index that a damaged member must reach, in a life after this one. */
-  readonly #damaged = new Map<WorldMember, { readonly index: number; readonly life: number }>();
+  readonly #damaged = new Map<WorldMember, { readonly index: number; readonly incarnation: number }>();
 
   /** Whose removal was asked for. One that was given up may still be made. */
   readonly #leaving = new Set<MemberId>();
@@ -34,28 +34,29 @@ export class Atlas {
   }
 
   isDamaged(member: WorldMember): boolean {
-    this.#settle();
+    this.#dropRecovered();
     return this.#damaged.has(member);
   }
 
   /** Whether this member's disk may be damaged, too, without losing what was promised. */
-  mayDamage(member: WorldMember): boolean {
-    this.#settle();
+  canDamage(member: WorldMember): boolean {
+    this.#dropRecovered();
     if (this.#damaged.has(member)) return false;
-    return this.#electorates().every(
+    return this.#voterSets().every(
       (voters) =>
         !voters.includes(member.id) ||
-        this.#damagedAmong(voters) + this.#neverStarted(voters) + 1 <= bearable(voters.length, this.#world.quorums),
+        this.#damagedAmong(voters) + this.#neverStarted(voters) + 1 <=
+          faultTolerance(voters.length, this.#world.quorums),
     );
   }
 
   /** Its removal is asked for from now on: those that stay may have to do without it, sooner or later. */
-  leaves(member: WorldMember): void {
+  markLeaving(member: WorldMember): void {
     this.#leaving.add(member.id);
   }
 
   /** All sets of voters that may have to agree: as committed, and as anybody's log says or may say yet. */
-  #electorates(): (readonly MemberId[])[] {
+  #voterSets(): (readonly MemberId[])[] {
     const sets: (readonly MemberId[])[] = [this.voters];
     for (const { engine } of this.#world.observer.properties.members.values()) {
       for (const { voters, outgoing } of knownMemberships(engine)) sets.push(voters, outgoing);
@@ -64,19 +65,19 @@ export class Atlas {
   }
 
   /** @param shows whether what is left on the disk tells that something is gone. */
-  damage(member: WorldMember, shows: boolean): void {
-    this.#damaged.set(member, { index: this.#world.observer.truth.index, life: member.lives });
+  damage(member: WorldMember, detectable: boolean): void {
+    this.#damaged.set(member, { index: this.#world.observer.truth.index, incarnation: member.incarnations });
     member.damaged = true;
-    this.#world.observer.lost(member, shows);
+    this.#world.observer.lost(member, detectable);
   }
 
   /** Whether the cluster still stands if one voter goes for good. */
-  mayRemove(member: WorldMember): boolean {
-    this.#settle();
+  canRemove(member: WorldMember): boolean {
+    this.#dropRecovered();
     const { voters } = this;
-    const left = voters.filter((id) => id !== member.id);
-    if (left.length === 0) return false;
-    return this.#damagedAmong(left) <= bearable(left.length, this.#world.quorums);
+    const remaining = voters.filter((id) => id !== member.id);
+    if (remaining.length === 0) return false;
+    return this.#damagedAmong(remaining) <= faultTolerance(remaining.length, this.#world.quorums);
   }
 
   /** Voters that were added and have not been there yet: they can't join while those that have the entry can't commit. */
@@ -88,14 +89,15 @@ export class Atlas {
     return [...this.#damaged.keys()].filter(({ id }) => voters.includes(id)).length;
   }
 
-  #settle(): void {
-    for (const [member, { index, life }] of this.#damaged) {
+  #dropRecovered(): void {
+    for (const [member, { index, incarnation }] of this.#damaged) {
       if (member.state === "removed") {
         this.#damaged.delete(member);
         continue;
       }
       const status = member.serving ? member.replica?.status().engine : undefined;
-      if (status === undefined || member.lives <= life || status.untrusted || status.applied < index) continue;
+      if (status === undefined || member.incarnations <= incarnation || status.untrusted || status.applied < index)
+        continue;
       this.#damaged.delete(member);
       member.damaged = false;
     }

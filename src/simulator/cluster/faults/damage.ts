@@ -11,20 +11,25 @@ import type { VirtualDisk } from "../../virtual/disk.ts";
 
 const SECTOR_BYTES = 512;
 /** Where the last batch of the log may be damaged, it is so often. */
-const TAIL_CHANCE = 0.5;
+const TAIL_PROBABILITY = 0.5;
 
 /**
  * Flips bits in one file; says what it did, or null: there is nothing to damage. `ended`: the process had come to a clean
  * end, so that the end of the log is vouched for, too.
  */
-export function damageFile(disk: VirtualDisk, random: SeededRandom, bits: number, ended: boolean): string | null {
-  const candidates = damageable(disk, ended);
+export function damageFile(
+  disk: VirtualDisk,
+  random: SeededRandom,
+  bits: number,
+  cleanShutdown: boolean,
+): string | null {
+  const candidates = damageable(disk, cleanShutdown);
   // Only the hint at the log's tail can tell of its last batch, which few draws from everywhere would hit.
-  const tail = candidates.find(({ last }) => last !== null && random.chance(TAIL_CHANCE));
+  const tail = candidates.find(({ lastBatchAt }) => lastBatchAt !== null && random.chance(TAIL_PROBABILITY));
   const chosen = tail ?? candidates[random.below(Math.max(1, candidates.length))];
   if (chosen === undefined) return null;
   const count = Math.max(1, Math.floor(bits));
-  const from = tail?.last ?? 0;
+  const from = tail?.lastBatchAt ?? 0;
   const start = from + random.below(chosen.bytes - from);
   // Drawn in advance, because the cached and the durable content must change in the same way.
   const flips = Array.from({ length: count }, () => ({
@@ -44,10 +49,10 @@ export function damageFile(disk: VirtualDisk, random: SeededRandom, bits: number
  */
 export function misdirectWrite(disk: VirtualDisk, random: SeededRandom, bytes: number): string | null {
   const distance = Math.ceil(bytes / SECTOR_BYTES);
-  const roomy = damageable(disk, false).filter(
+  const candidates = damageable(disk, false).filter(
     ({ path, bytes: size }) => path.endsWith(".log") && size >= (distance + 1) * SECTOR_BYTES,
   );
-  const chosen = roomy[random.below(Math.max(1, roomy.length))];
+  const chosen = candidates[random.below(Math.max(1, candidates.length))];
   if (chosen === undefined) return null;
   const from = SECTOR_BYTES * random.below(Math.floor(chosen.bytes / SECTOR_BYTES) - distance);
   disk.alter(chosen.path, (content) => {
@@ -73,11 +78,11 @@ interface Damageable {
   /** The part that may be damaged, from the beginning. */
   readonly bytes: number;
   /** Where the log's last batch begins, if it is here and not spared. */
-  readonly last: number | null;
+  readonly lastBatchAt: number | null;
 }
 
 /** `lastToo`: the last batch of the log is not spared. */
-function damageable(disk: VirtualDisk, lastToo: boolean): Damageable[] {
+function damageable(disk: VirtualDisk, includeLastBatch: boolean): Damageable[] {
   const found: Damageable[] = [];
   const paths = [...disk.files].sort();
   const newest = paths.filter((path) => path.endsWith(".log") && usedBytes(disk.contentOf(path)) > 0).at(-1);
@@ -86,12 +91,12 @@ function damageable(disk: VirtualDisk, lastToo: boolean): Damageable[] {
     const content = disk.contentOf(path);
     const used = usedBytes(content);
     if (path !== newest) {
-      if (used > 0) found.push({ path, bytes: used, last: null });
+      if (used > 0) found.push({ path, bytes: used, lastBatchAt: null });
       continue;
     }
-    const last = lastBatchOffset(content);
-    if (lastToo) found.push({ path, bytes: used, last: Math.min(last, used - 1) });
-    else if (last > 0) found.push({ path, bytes: last, last: null });
+    const lastBatchAt = lastBatchOffset(content);
+    if (includeLastBatch) found.push({ path, bytes: used, lastBatchAt: Math.min(lastBatchAt, used - 1) });
+    else if (lastBatchAt > 0) found.push({ path, bytes: lastBatchAt, lastBatchAt: null });
   }
   return found;
 }

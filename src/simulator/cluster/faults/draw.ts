@@ -8,7 +8,7 @@ import type { Fault, FaultKind, Target } from "./fault.ts";
  */
 interface Profile {
   /** The chance that a run has this kind at all. */
-  readonly chance: number;
+  readonly probability: number;
   /** How often it is chosen among the kinds that a run has. */
   readonly weight: number;
   readonly forMs: readonly [number, number];
@@ -30,28 +30,28 @@ const mostlyLeader = (random: SeededRandom, members: number): Target =>
   random.chance(0.45) ? "leader" : random.chance(0.2) ? "follower" : random.below(members);
 
 /** At least one member on each side, drawn as bits. */
-const side = (random: SeededRandom, members: number): number => 1 + random.below(2 ** members - 2);
+const randomSides = (random: SeededRandom, members: number): number => 1 + random.below(2 ** members - 2);
 
 const profiles: { readonly [kind in FaultKind]: Profile } = {
-  partition: { chance: 0.4, weight: 2, forMs: [200, 5_000], amount: side, members: 2 },
-  oneWayPartition: { chance: 0.2, weight: 1, forMs: [200, 5_000], amount: side, members: 2 },
-  isolate: { chance: 0.4, weight: 3, forMs: [200, 4_000], target: mostlyLeader, members: 2 },
-  cutLink: { chance: 0.3, weight: 2, forMs: [200, 5_000], target: mostlyLeader, members: 2 },
-  flapping: { chance: 0.15, weight: 1, forMs: [1_000, 5_000], timed: true, amount: between(20, 600), members: 2 },
-  slowLink: { chance: 0.3, weight: 2, forMs: [500, 6_000], timed: true, amount: between(10, 1_500), members: 2 },
-  cloggedLink: { chance: 0.15, weight: 1, forMs: [500, 6_000], amount: between(0.1, 20), members: 2 },
-  resetLinks: { chance: 0.3, weight: 2, forMs: [0, 0], target: mostlyLeader, members: 2 },
-  forgottenLinks: { chance: 0.2, weight: 1, forMs: [1, 500], target: mostlyLeader, members: 2 },
-  mangle: { chance: 0.35, weight: 3, forMs: [1_000, 8_000], amount: between(0.01, 0.3), members: 2 },
-  clientCut: { chance: 0.2, weight: 1, forMs: [200, 4_000], target: mostlyLeader, members: 1 },
-  kill: { chance: 0.5, weight: 3, forMs: [10, 3_000], target: mostlyLeader, members: 1 },
-  crash: { chance: 0.6, weight: 4, forMs: [10, 3_000], target: mostlyLeader, members: 1 },
-  crashAll: { chance: 0.35, weight: 2, forMs: [10, 1_500], members: 1 },
-  crashLoop: { chance: 0.15, weight: 1, forMs: [500, 3_000], members: 1 },
-  stop: { chance: 0.2, weight: 1, forMs: [10, 2_000], target: mostlyLeader, members: 1 },
-  pause: { chance: 0.4, weight: 3, forMs: [50, 4_000], target: mostlyLeader, members: 1 },
+  partition: { probability: 0.4, weight: 2, forMs: [200, 5_000], amount: randomSides, members: 2 },
+  oneWayPartition: { probability: 0.2, weight: 1, forMs: [200, 5_000], amount: randomSides, members: 2 },
+  isolate: { probability: 0.4, weight: 3, forMs: [200, 4_000], target: mostlyLeader, members: 2 },
+  cutLink: { probability: 0.3, weight: 2, forMs: [200, 5_000], target: mostlyLeader, members: 2 },
+  flapping: { probability: 0.15, weight: 1, forMs: [1_000, 5_000], timed: true, amount: between(20, 600), members: 2 },
+  slowLink: { probability: 0.3, weight: 2, forMs: [500, 6_000], timed: true, amount: between(10, 1_500), members: 2 },
+  cloggedLink: { probability: 0.15, weight: 1, forMs: [500, 6_000], amount: between(0.1, 20), members: 2 },
+  resetLinks: { probability: 0.3, weight: 2, forMs: [0, 0], target: mostlyLeader, members: 2 },
+  forgottenLinks: { probability: 0.2, weight: 1, forMs: [1, 500], target: mostlyLeader, members: 2 },
+  mangle: { probability: 0.35, weight: 3, forMs: [1_000, 8_000], amount: between(0.01, 0.3), members: 2 },
+  clientCut: { probability: 0.2, weight: 1, forMs: [200, 4_000], target: mostlyLeader, members: 1 },
+  kill: { probability: 0.5, weight: 3, forMs: [10, 3_000], target: mostlyLeader, members: 1 },
+  crash: { probability: 0.6, weight: 4, forMs: [10, 3_000], target: mostlyLeader, members: 1 },
+  crashAll: { probability: 0.35, weight: 2, forMs: [10, 1_500], members: 1 },
+  crashLoop: { probability: 0.15, weight: 1, forMs: [500, 3_000], members: 1 },
+  stop: { probability: 0.2, weight: 1, forMs: [10, 2_000], target: mostlyLeader, members: 1 },
+  pause: { probability: 0.4, weight: 3, forMs: [50, 4_000], target: mostlyLeader, members: 1 },
   migrate: {
-    chance: 0.2,
+    probability: 0.2,
     weight: 1,
     forMs: [50, 4_000],
     timed: true,
@@ -60,7 +60,7 @@ const profiles: { readonly [kind in FaultKind]: Profile } = {
     members: 2,
   },
   slowDisk: {
-    chance: 0.3,
+    probability: 0.3,
     weight: 2,
     forMs: [500, 5_000],
     timed: true,
@@ -68,37 +68,37 @@ const profiles: { readonly [kind in FaultKind]: Profile } = {
     target: mostlyLeader,
     members: 1,
   },
-  hangingDisk: { chance: 0.2, weight: 1, forMs: [500, 6_000], target: mostlyLeader, members: 1 },
+  hangingDisk: { probability: 0.2, weight: 1, forMs: [500, 6_000], target: mostlyLeader, members: 1 },
   fullDisk: {
-    chance: 0.15,
+    probability: 0.15,
     weight: 1,
     forMs: [500, 5_000],
     amount: between(0, 4_000),
     target: mostlyLeader,
     members: 1,
   },
-  failingSync: { chance: 0.15, weight: 1, forMs: [0, 0], target: mostlyLeader, members: 2 },
-  bitRot: { chance: 0.15, weight: 1, forMs: [50, 2_000], amount: between(1, 40), members: 3 },
-  misdirectedWrite: { chance: 0.08, weight: 1, forMs: [0, 0], amount: between(512, 8_192), members: 3 },
-  lostFile: { chance: 0.08, weight: 1, forMs: [50, 2_000], amount: between(0, 1_000), members: 3 },
-  clockRate: { chance: 0.3, weight: 2, forMs: [1_000, 10_000], amount: between(0.96, 1.04), members: 1 },
-  wallClock: { chance: 0.2, weight: 1, forMs: [0, 0], amount: between(-1e9, 1e9), members: 1 },
-  transfer: { chance: 0.35, weight: 3, forMs: [0, 0], members: 2 },
-  addLearner: { chance: 0.25, weight: 2, forMs: [0, 0], members: 1 },
-  addVoter: { chance: 0.15, weight: 1, forMs: [0, 0], members: 1 },
-  remove: { chance: 0.2, weight: 1, forMs: [0, 0], target: mostlyLeader, members: 2 },
-  replace: { chance: 0.15, weight: 1, forMs: [50, 1_000], members: 3 },
+  failingSync: { probability: 0.15, weight: 1, forMs: [0, 0], target: mostlyLeader, members: 2 },
+  bitRot: { probability: 0.15, weight: 1, forMs: [50, 2_000], amount: between(1, 40), members: 3 },
+  misdirectedWrite: { probability: 0.08, weight: 1, forMs: [0, 0], amount: between(512, 8_192), members: 3 },
+  lostFile: { probability: 0.08, weight: 1, forMs: [50, 2_000], amount: between(0, 1_000), members: 3 },
+  clockRate: { probability: 0.3, weight: 2, forMs: [1_000, 10_000], amount: between(0.96, 1.04), members: 1 },
+  wallClock: { probability: 0.2, weight: 1, forMs: [0, 0], amount: between(-1e9, 1e9), members: 1 },
+  transfer: { probability: 0.35, weight: 3, forMs: [0, 0], members: 2 },
+  addLearner: { probability: 0.25, weight: 2, forMs: [0, 0], members: 1 },
+  addVoter: { probability: 0.15, weight: 1, forMs: [0, 0], members: 1 },
+  remove: { probability: 0.2, weight: 1, forMs: [0, 0], target: mostlyLeader, members: 2 },
+  replace: { probability: 0.15, weight: 1, forMs: [50, 1_000], members: 3 },
 };
 
 /** Time at the start without faults, so that there is a cluster; the next two, from the end of one fault to the next. */
 const QUIET_MS = 1_500;
-const LEAST_PAUSE_MS = 150;
-const LONGEST_PAUSE_MS = 2_500;
+const MIN_PAUSE_MS = 150;
+const MAX_PAUSE_MS = 2_500;
 /** In some runs all lasts so many times as long: long enough for what waits for connections, not for elections. */
 const STRETCH = 4;
-const STRETCH_CHANCE = 0.15;
+const STRETCH_PROBABILITY = 0.15;
 
-export interface FaultDraw {
+export interface FaultDrawOptions {
   readonly members: number;
   readonly durationMs: number;
   readonly electionMs: number;
@@ -106,19 +106,19 @@ export interface FaultDraw {
   readonly only: readonly FaultKind[] | null;
 }
 
-export function drawFaults(random: SeededRandom, { members, durationMs, electionMs, only }: FaultDraw): Fault[] {
+export function drawFaults(random: SeededRandom, { members, durationMs, electionMs, only }: FaultDrawOptions): Fault[] {
   const all = Object.keys(profiles) as FaultKind[];
   const kinds = all.filter((kind) => {
-    const chosen = random.chance(profiles[kind].chance);
+    const chosen = random.chance(profiles[kind].probability);
     return (only === null ? chosen : only.includes(kind)) && members >= profiles[kind].members;
   });
-  const pace = electionMs / 1_000;
-  const stretch = pace * (random.chance(STRETCH_CHANCE) ? STRETCH : 1);
-  const pauseMs = pace * random.between(LEAST_PAUSE_MS, LONGEST_PAUSE_MS);
+  const timeScale = electionMs / 1_000;
+  const stretch = timeScale * (random.chance(STRETCH_PROBABILITY) ? STRETCH : 1);
+  const pauseMs = timeScale * random.between(MIN_PAUSE_MS, MAX_PAUSE_MS);
   const faults: Fault[] = [];
   if (kinds.length === 0) return faults;
   const weights = kinds.map((kind) => profiles[kind].weight);
-  for (let at = pace * QUIET_MS * random.fraction(); ; ) {
+  for (let at = timeScale * QUIET_MS * random.fraction(); ; ) {
     at += random.between(0, 2 * pauseMs);
     if (at >= durationMs) return faults;
     const kind = choose(random, kinds, weights);
@@ -130,7 +130,7 @@ export function drawFaults(random: SeededRandom, { members, durationMs, election
       forMs: forMs[1] === 0 ? 0 : Math.min(stretch * random.between(...forMs), durationMs - at),
       target: slot,
       other: random.below(members),
-      amount: (amount?.(random, members) ?? 0) * (timed === true ? pace : 1),
+      amount: (amount?.(random, members) ?? 0) * (timed === true ? timeScale : 1),
     });
   }
 }

@@ -23,14 +23,14 @@ import type { WorldMember } from "../world/member.ts";
 import type { World } from "../world/world.ts";
 import { damageFile, loseFile, misdirectWrite } from "./damage.ts";
 
-const CHANCE = 0.3;
+const PROBABILITY = 0.3;
 const SALVAGE_WITHIN_MS = 60_000;
 const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** Runs in some seeds. Earlier damage that is not repaired yet rules it out, because the two could hide each other. */
 export async function damageMajority(world: World): Promise<void> {
   const random = new SeededRandom(world.plan.seed ^ 0x6d616a6f);
-  if (!random.chance(CHANCE) || world.observer.truth.index === 0 || world.members.some(({ damaged }) => damaged))
+  if (!random.chance(PROBABILITY) || world.observer.truth.index === 0 || world.members.some(({ damaged }) => damaged))
     return;
   const copy = new ClusterCopy(world, random);
   const intact = await examine(world, copy, "before any damage");
@@ -111,12 +111,12 @@ class ClusterCopy {
     const first = random.below(this.#members.length);
     for (const [at, { original, machine }] of this.#members.entries()) {
       if ((first + at) % this.#members.length < spared) continue;
-      const what = random.chance(0.7)
+      const description = random.chance(0.7)
         ? damageFile(machine.disk, random, random.between(1, 4), false)
         : random.chance(0.5)
           ? misdirectWrite(machine.disk, random, random.between(512, 8_192))
           : loseFile(machine.disk, random);
-      this.#world.trace.note("nemesis", `in a copy of ${original.name}: ${what ?? "nothing to damage"}`);
+      this.#world.trace.note("nemesis", `in a copy of ${original.name}: ${description ?? "nothing to damage"}`);
     }
   }
 
@@ -125,7 +125,7 @@ class ClusterCopy {
     const { tuning, electionMs } = this.#world.plan.cluster;
     const server = { addresses: [], metricsAddresses: [], close: (): Promise<void> => Promise.resolve() };
     for (const { original, machine } of this.#members) {
-      this.#world.calmDisk({ machine });
+      this.#world.resetDiskLatency({ machine });
       const { environment, process } = machine.boot(quiet);
       const parts = { environment, engines, tuning, openServer: async () => server };
       // A member may refuse to start. What counts is what it leaves on its disk.

@@ -3,36 +3,36 @@ import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { WorldMember } from "../world/member.ts";
 import type { World } from "../world/world.ts";
 import { damageFile, loseFile, misdirectWrite } from "./damage.ts";
-import { Atlas } from "./damage-budget.ts";
+import { DamageBudget } from "./damage-budget.ts";
 import { describeFault, type Fault } from "./fault.ts";
 import { Operator } from "./operator.ts";
 
 /** Messages are late by up to this, in elections, when they are mangled. */
 const MANGLE_DELAY_ELECTIONS = 1.5;
 /** A process whose disk is to be damaged ends in peace so often, if it can within this time. */
-const PEACEFUL_CHANCE = 0.6;
-const PEACE_MS = 400;
+const CLEAN_SHUTDOWN_PROBABILITY = 0.6;
+const SHUTDOWN_GRACE_MS = 400;
 /** Between two times that a firewall forgets. */
-const FORGETS_WITHIN_MS = 20;
+const MAX_FORGET_INTERVAL_MS = 20;
 /** Voters and learners that a run may add to those it began with. */
-const MOST_ADDED = 3;
+const MAX_ADDED_MEMBERS = 3;
 
 export class Nemesis {
-  readonly atlas: Atlas;
+  readonly damageBudget: DamageBudget;
   readonly operator: Operator;
   readonly #world: World;
   readonly #random: SeededRandom;
   /** How many faults of each kind began. */
-  readonly begun: Map<string, number> = new Map();
+  readonly injected: Map<string, number> = new Map();
   /** What undoes the faults that last, in the order in which they began. */
-  readonly #lasting = new Set<() => void>();
+  readonly #active = new Set<() => void>();
   #added = 0;
-  #over = false;
+  #stopped = false;
 
   constructor(world: World) {
     this.#world = world;
     this.#random = new SeededRandom(world.plan.seed ^ 0x6e656d65);
-    this.atlas = new Atlas(world);
+    this.damageBudget = new DamageBudget(world);
     this.operator = new Operator(world);
   }
 
@@ -40,20 +40,20 @@ export class Nemesis {
   start(): void {
     for (const fault of this.#world.plan.faults) {
       this.#world.timeline.at(fault.at, () => {
-        if (!this.#over && this.#world.violation === null) this.#begin(fault);
+        if (!this.#stopped && this.#world.violation === null) this.#begin(fault);
       });
     }
   }
 
   /** No fault begins any more; those that last go on. */
   end(): void {
-    this.#over = true;
-    this.operator.retire();
+    this.#stopped = true;
+    this.operator.stop();
   }
 
   /** Ends all faults that last. */
   heal(): void {
-    for (const undo of this.#lasting) undo();
+    for (const undo of this.#active) undo();
   }
 
   #begin(fault: Fault): void {
@@ -61,7 +61,7 @@ export class Nemesis {
     if (member === null || member.state === "removed") return;
     const other = this.#world.members[fault.other] ?? member;
     this.#world.trace.note("nemesis", `${describeFault(fault)}: ${member.name}`);
-    if (this.#strike(fault, member, other)) this.begun.set(fault.kind, (this.begun.get(fault.kind) ?? 0) + 1);
+    if (this.#inject(fault, member, other)) this.injected.set(fault.kind, (this.injected.get(fault.kind) ?? 0) + 1);
   }
 
   #resolve({ target }: Fault): WorldMember | null {
@@ -73,37 +73,37 @@ export class Nemesis {
   }
 
   /** False: it could not be done, or must not be. */
-  #strike(fault: Fault, member: WorldMember, other: WorldMember): boolean {
+  #inject(fault: Fault, member: WorldMember, other: WorldMember): boolean {
     const { forMs, amount } = fault;
     const { members, network } = this.#world;
     const { machine } = member;
     switch (fault.kind) {
       case "partition":
       case "oneWayPartition":
-        return this.#lasts(forMs, this.#partition(amount, fault.kind === "oneWayPartition"));
+        return this.#undoAfter(forMs, this.#partition(amount, fault.kind === "oneWayPartition"));
       case "isolate":
-        return this.#lasts(forMs, this.#isolate(member));
+        return this.#undoAfter(forMs, this.#isolate(member));
       case "cutLink":
-        return other !== member && this.#lasts(forMs, this.#block([[member, other]]));
+        return other !== member && this.#undoAfter(forMs, this.#block([[member, other]]));
       case "flapping":
         return this.#flap(member, amount, forMs);
       case "slowLink":
       case "cloggedLink":
-        return other !== member && this.#lasts(forMs, this.#hinder(fault.kind, member, other, amount));
+        return other !== member && this.#undoAfter(forMs, this.#degradeLink(fault.kind, member, other, amount));
       case "resetLinks":
         for (const peer of members) if (peer !== member) network.reset(machine.host, peer.machine.host);
         return true;
       case "forgottenLinks":
         return this.#forget(member, forMs);
       case "mangle":
-        return this.#lasts(forMs, this.#mangle(amount));
+        return this.#undoAfter(forMs, this.#mangle(amount));
       case "clientCut":
-        return this.#lasts(forMs, this.#cutFromClients(member));
+        return this.#undoAfter(forMs, this.#cutFromClients(member));
       case "kill":
       case "crash":
-        return this.#down([member], fault.kind === "crash", forMs);
+        return this.#takeDown([member], fault.kind === "crash", forMs);
       case "crashAll":
-        return this.#down(members, true, forMs);
+        return this.#takeDown(members, true, forMs);
       case "crashLoop":
         return this.#crashLoop(member, forMs);
       case "stop":
@@ -111,15 +111,15 @@ export class Nemesis {
       case "pause":
         return this.#pause(member, forMs);
       case "migrate":
-        return this.#pause(member, forMs) && this.#lasts(forMs + amount, this.#isolateMigrating(member, other));
+        return this.#pause(member, forMs) && this.#undoAfter(forMs + amount, this.#isolateMigrating(member, other));
       case "slowDisk":
         machine.disk.latency = { readMs: [0, amount], writeMs: [0, amount], syncMs: [amount / 2, amount] };
-        return this.#lasts(forMs, () => this.#world.calmDisk(member));
+        return this.#undoAfter(forMs, () => this.#world.resetDiskLatency(member));
       case "hangingDisk":
         return this.#hang(member, forMs);
       case "fullDisk":
         machine.disk.capacity = machine.disk.used + amount;
-        return this.#lasts(forMs, () => {
+        return this.#undoAfter(forMs, () => {
           machine.disk.capacity = Number.POSITIVE_INFINITY;
         });
       case "failingSync":
@@ -131,7 +131,7 @@ export class Nemesis {
         return this.#misdirect(member, amount);
       case "clockRate":
         machine.rate = amount;
-        return this.#lasts(forMs, () => {
+        return this.#undoAfter(forMs, () => {
           machine.rate = 1;
         });
       case "wallClock":
@@ -141,13 +141,13 @@ export class Nemesis {
         this.operator.transfer(member);
         return true;
       default:
-        return this.#operate(fault, member);
+        return this.#changeMembership(fault, member);
     }
   }
 
   /** What needs the operator. One thing at a time. */
-  #operate(fault: Fault, member: WorldMember): boolean {
-    const { operator, atlas } = this;
+  #changeMembership(fault: Fault, member: WorldMember): boolean {
+    const { operator, damageBudget } = this;
     if (operator.busy) return false;
     const done = (): void => {
       operator.busy = false;
@@ -155,19 +155,19 @@ export class Nemesis {
     switch (fault.kind) {
       case "addLearner":
       case "addVoter":
-        if (this.#added++ >= MOST_ADDED) return false;
+        if (this.#added++ >= MAX_ADDED_MEMBERS) return false;
         operator.busy = true;
         if (fault.kind === "addVoter") operator.addVoter(done);
         else operator.addLearner(done);
         return true;
       case "remove":
-        if (!atlas.mayRemove(member) || member.id === 0n) return false;
+        if (!damageBudget.canRemove(member) || member.id === 0n) return false;
         operator.busy = true;
-        atlas.leaves(member);
+        damageBudget.markLeaving(member);
         operator.remove(member, done);
         return true;
       case "replace":
-        if (!atlas.mayDamage(member) || member.id === 0n || this.#added++ >= MOST_ADDED) return false;
+        if (!damageBudget.canDamage(member) || member.id === 0n || this.#added++ >= MAX_ADDED_MEMBERS) return false;
         operator.busy = true;
         this.#replace(member, done);
         return true;
@@ -177,11 +177,11 @@ export class Nemesis {
   }
 
   #replace(member: WorldMember, done: () => void): void {
-    this.atlas.damage(member, false);
+    this.damageBudget.damage(member, false);
     member.supervised = false;
     member.die(true);
     this.#world.trace.note("nemesis", `${member.name} has lost its disk`);
-    this.atlas.leaves(member);
+    this.damageBudget.markLeaving(member);
     this.operator.remove(member, (removed) => {
       // Its machine is gone, whatever became of its removal.
       if (removed) member.state = "removed";
@@ -191,12 +191,12 @@ export class Nemesis {
   }
 
   /** Undone after `forMs`, or when all is healed. Always true. */
-  #lasts(forMs: number, undo: () => void): boolean {
+  #undoAfter(forMs: number, undo: () => void): boolean {
     const once = (): void => {
-      if (!this.#lasting.delete(once)) return;
+      if (!this.#active.delete(once)) return;
       undo();
     };
-    this.#lasting.add(once);
+    this.#active.add(once);
     this.#world.later(forMs, once);
     return true;
   }
@@ -204,27 +204,27 @@ export class Nemesis {
   // ── Network ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Blocks bytes one way on each of these; returns what undoes it. */
-  #block(ways: readonly (readonly [WorldMember, WorldMember])[]): () => void {
+  #block(directions: readonly (readonly [WorldMember, WorldMember])[]): () => void {
     const { network } = this.#world;
-    for (const [from, to] of ways) network.block(from.machine.host, to.machine.host);
+    for (const [from, to] of directions) network.block(from.machine.host, to.machine.host);
     return () => {
-      for (const [from, to] of ways) network.unblock(from.machine.host, to.machine.host);
+      for (const [from, to] of directions) network.unblock(from.machine.host, to.machine.host);
     };
   }
 
   #cutFromClients(member: WorldMember): () => void {
-    const { network, programHosts } = this.#world;
+    const { network, clientHosts } = this.#world;
     const { host } = member.machine;
     member.cutFromClients = true;
-    for (const program of programHosts) {
-      network.block(host, program);
-      network.block(program, host);
+    for (const clientHost of clientHosts) {
+      network.block(host, clientHost);
+      network.block(clientHost, host);
     }
     return () => {
       member.cutFromClients = false;
-      for (const program of programHosts) {
-        network.unblock(host, program);
-        network.unblock(program, host);
+      for (const clientHost of clientHosts) {
+        network.unblock(host, clientHost);
+        network.unblock(clientHost, host);
       }
     };
   }
@@ -243,21 +243,21 @@ export class Nemesis {
   #partition(sides: number, oneWay: boolean): () => void {
     const { members } = this.#world;
     const onFirst = ({ slot }: WorldMember): boolean => (sides & (1 << slot)) !== 0;
-    const ways: (readonly [WorldMember, WorldMember])[] = [];
+    const directions: (readonly [WorldMember, WorldMember])[] = [];
     for (const from of members) {
       for (const to of members) {
         if (onFirst(from) === onFirst(to)) continue;
-        if (!oneWay || onFirst(from)) ways.push([from, to]);
+        if (!oneWay || onFirst(from)) directions.push([from, to]);
       }
     }
-    return this.#block(ways);
+    return this.#block(directions);
   }
 
   #flap(member: WorldMember, everyMs: number, forMs: number): boolean {
     let undo: (() => void) | null = null;
-    let over = false;
+    let stopped = false;
     const flip = (): void => {
-      if (over) return;
+      if (stopped) return;
       if (undo === null) {
         undo = this.#isolate(member);
       } else {
@@ -267,8 +267,8 @@ export class Nemesis {
       this.#world.later(everyMs, flip);
     };
     flip();
-    return this.#lasts(forMs, () => {
-      over = true;
+    return this.#undoAfter(forMs, () => {
+      stopped = true;
       undo?.();
     });
   }
@@ -278,20 +278,20 @@ export class Nemesis {
     const { network, members } = this.#world;
     const { host } = member.machine;
     const hosts = members.filter((peer) => peer !== member).map(({ machine }) => machine.host);
-    let over = false;
+    let stopped = false;
     const forget = (): void => {
-      if (over) return;
-      for (const other of hosts) network.forget(host, other);
-      this.#world.later(this.#random.between(0.5, FORGETS_WITHIN_MS), forget);
+      if (stopped) return;
+      for (const other of hosts) network.blackhole(host, other);
+      this.#world.later(this.#random.between(0.5, MAX_FORGET_INTERVAL_MS), forget);
     };
     if (this.#random.chance(0.5)) for (const other of hosts) network.reset(host, other);
     forget();
-    return this.#lasts(forMs, () => {
-      over = true;
+    return this.#undoAfter(forMs, () => {
+      stopped = true;
     });
   }
 
-  #hinder(kind: "slowLink" | "cloggedLink", member: WorldMember, other: WorldMember, amount: number): () => void {
+  #degradeLink(kind: "slowLink" | "cloggedLink", member: WorldMember, other: WorldMember, amount: number): () => void {
     const { network } = this.#world;
     const links = [
       network.link(member.machine.host, other.machine.host),
@@ -309,55 +309,55 @@ export class Nemesis {
     };
   }
 
-  #mangle(chance: number): () => void {
+  #mangle(maxProbability: number): () => void {
     const world = this.#world;
     const random = this.#random;
-    const part = (): number => (random.chance(0.7) ? random.between(0, chance) : 0);
-    world.mangling = {
-      loss: part(),
-      duplication: part(),
-      delay: part(),
+    const randomRate = (): number => (random.chance(0.7) ? random.between(0, maxProbability) : 0);
+    world.messageFaults = {
+      loss: randomRate(),
+      duplication: randomRate(),
+      delay: randomRate(),
       maxDelayMs: random.chance(0.5) ? 30 : MANGLE_DELAY_ELECTIONS * world.plan.cluster.electionMs,
     };
     return () => {
-      world.mangling = { loss: 0, duplication: 0, delay: 0, maxDelayMs: 0 };
+      world.messageFaults = { loss: 0, duplication: 0, delay: 0, maxDelayMs: 0 };
     };
   }
 
   // ── Processes ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #down(members: readonly WorldMember[], power: boolean, forMs: number): boolean {
-    const fallen = members.filter(({ state }) => state !== "removed" && state !== "refusing");
-    for (const member of fallen) {
+  #takeDown(members: readonly WorldMember[], powerLoss: boolean, forMs: number): boolean {
+    const targets = members.filter(({ state }) => state !== "removed" && state !== "refusing");
+    for (const member of targets) {
       member.supervised = false;
-      member.die(power);
+      member.die(powerLoss);
     }
-    return this.#lasts(forMs, () => {
-      for (const member of fallen) this.#up(member);
+    return this.#undoAfter(forMs, () => {
+      for (const member of targets) this.#bringUp(member);
     });
   }
 
-  #up(member: WorldMember): void {
+  #bringUp(member: WorldMember): void {
     member.supervised = true;
     if (member.state === "down") member.start();
   }
 
   #crashLoop(member: WorldMember, forMs: number): boolean {
     const world = this.#world;
-    let over = false;
+    let stopped = false;
     const crash = (): void => {
-      if (over || member.state === "removed" || member.state === "refusing") return;
+      if (stopped || member.state === "removed" || member.state === "refusing") return;
       member.die(this.#random.chance(0.7));
       world.later(this.#random.between(1, 150), () => {
-        if (!over) member.start();
+        if (!stopped) member.start();
       });
       world.later(this.#random.between(150, 400), crash);
     };
     member.supervised = false;
     crash();
-    return this.#lasts(forMs, () => {
-      over = true;
-      this.#up(member);
+    return this.#undoAfter(forMs, () => {
+      stopped = true;
+      this.#bringUp(member);
     });
   }
 
@@ -365,16 +365,16 @@ export class Nemesis {
     if (!member.serving) return false;
     member.supervised = false;
     member.terminate();
-    return this.#lasts(forMs, () => {
+    return this.#undoAfter(forMs, () => {
       if (member.state === "stopping") member.die(false);
-      this.#up(member);
+      this.#bringUp(member);
     });
   }
 
   #pause(member: WorldMember, forMs: number): boolean {
     if (!member.up) return false;
     member.pause();
-    return this.#lasts(forMs, () => member.resume());
+    return this.#undoAfter(forMs, () => member.resume());
   }
 
   // ── Disks ──────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -382,7 +382,7 @@ export class Nemesis {
   #hang(member: WorldMember, forMs: number): boolean {
     const { disk } = member.machine;
     disk.hangs = (operation) => operation === "write" || operation === "sync";
-    return this.#lasts(forMs, () => {
+    return this.#undoAfter(forMs, () => {
       disk.hangs = () => false;
       disk.unhang();
     });
@@ -401,41 +401,42 @@ export class Nemesis {
 
   /** A write of some time ago turns out to have landed elsewhere; the process will know at its next start. */
   #misdirect(member: WorldMember, bytes: number): boolean {
-    if (!this.atlas.mayDamage(member) || !member.up) return false;
-    const what = misdirectWrite(member.machine.disk, this.#random, bytes);
-    if (what === null) return false;
-    this.#world.trace.note("nemesis", `${member.name}: ${what}`);
-    this.atlas.damage(member, true);
+    if (!this.damageBudget.canDamage(member) || !member.up) return false;
+    const description = misdirectWrite(member.machine.disk, this.#random, bytes);
+    if (description === null) return false;
+    this.#world.trace.note("nemesis", `${member.name}: ${description}`);
+    this.damageBudget.damage(member, true);
     return true;
   }
 
   /** The process ends, in peace or not, its disk is damaged while it is down, and it starts again. */
   #damage(fault: Fault, member: WorldMember): boolean {
-    if (!this.atlas.mayDamage(member) || member.state === "refusing" || member.id === 0n) return false;
+    if (!this.damageBudget.canDamage(member) || member.state === "refusing" || member.id === 0n) return false;
     member.supervised = false;
-    if (member.serving && this.#random.chance(PEACEFUL_CHANCE)) {
+    if (member.serving && this.#random.chance(CLEAN_SHUTDOWN_PROBABILITY)) {
       member.terminate();
-      this.#world.later(PEACE_MS, () => {
+      this.#world.later(SHUTDOWN_GRACE_MS, () => {
         if (member.state === "removed" || member.state === "refusing") return;
-        if (this.#over || !this.atlas.mayDamage(member)) return this.#up(member);
-        this.#spoil(fault, member, member.endedInPeace);
+        if (this.#stopped || !this.damageBudget.canDamage(member)) return this.#bringUp(member);
+        this.#corruptDisk(fault, member, member.shutDownCleanly);
       });
     } else {
-      this.#spoil(fault, member, false);
+      this.#corruptDisk(fault, member, false);
     }
-    return this.#lasts(PEACE_MS + fault.forMs, () => {
+    return this.#undoAfter(SHUTDOWN_GRACE_MS + fault.forMs, () => {
       if (member.state === "stopping") member.die(false);
-      this.#up(member);
+      this.#bringUp(member);
     });
   }
 
   /** @param ended its process has come to a clean end. */
-  #spoil({ kind, amount }: Fault, member: WorldMember, ended: boolean): void {
+  #corruptDisk({ kind, amount }: Fault, member: WorldMember, cleanShutdown: boolean): void {
     member.die(false);
     const { disk } = member.machine;
-    const what = kind === "bitRot" ? damageFile(disk, this.#random, amount, ended) : loseFile(disk, this.#random);
-    if (what === null) return;
-    this.#world.trace.note("nemesis", `${member.name}: ${what}${ended ? ", after a clean end" : ""}`);
-    this.atlas.damage(member, true);
+    const description =
+      kind === "bitRot" ? damageFile(disk, this.#random, amount, cleanShutdown) : loseFile(disk, this.#random);
+    if (description === null) return;
+    this.#world.trace.note("nemesis", `${member.name}: ${description}${cleanShutdown ? ", after a clean end" : ""}`);
+    this.damageBudget.damage(member, true);
   }
 }

@@ -5,25 +5,25 @@ import type { Replica } from "../../../server/replica/interface.ts";
 import type { WorldMember } from "../world/member.ts";
 import type { World } from "../world/world.ts";
 
-const AGAIN_MS = 400;
+const RETRY_DELAY_MS = 400;
 /** Then a new voter is started, whatever was answered to its addition. */
-const PATIENCE_MS = 2_000;
+const VOTER_START_DELAY_MS = 2_000;
 /** Then the change is given up. */
-const ATTEMPTS = 40;
+const MAX_ATTEMPTS = 40;
 
 export class Operator {
   readonly #world: World;
   /** Changes under way: one at a time, as a careful person would. */
   busy = false;
-  #retired = false;
+  #stopped = false;
 
   constructor(world: World) {
     this.#world = world;
   }
 
   /** Begins nothing new, and gives up what is under way. */
-  retire(): void {
-    this.#retired = true;
+  stop(): void {
+    this.#stopped = true;
   }
 
   addVoter(done: () => void): void {
@@ -31,11 +31,11 @@ export class Operator {
     const peerUrls = [this.#world.peerUrl(slot)];
     const joined = this.#world.join();
     // In a cluster of one there is no answer before the second member runs.
-    this.#world.later(PATIENCE_MS, () => joined.start());
+    this.#world.later(VOTER_START_DELAY_MS, () => joined.start());
     this.#change(
       `add voter m${slot}`,
       (replica) => replica.changeMembership({ type: "add", peerUrls, learner: false }),
-      () => this.#begin(joined, done),
+      () => this.#startMember(joined, done),
       () => this.#isMember(joined),
     );
   }
@@ -47,7 +47,7 @@ export class Operator {
     this.#change(
       `add learner m${slot}`,
       (replica) => replica.changeMembership({ type: "add", peerUrls, learner: true }),
-      (ok) => this.#begin(joined, () => (ok ? this.#promote(joined, done) : done())),
+      (ok) => this.#startMember(joined, () => (ok ? this.#promote(joined, done) : done())),
       () => this.#isMember(joined),
     );
   }
@@ -74,7 +74,7 @@ export class Operator {
   #promote(member: WorldMember, done: () => void): void {
     const { id } = member;
     if (id === 0n) {
-      this.#world.later(AGAIN_MS, () => (this.#retired ? done() : this.#promote(member, done)));
+      this.#world.later(RETRY_DELAY_MS, () => (this.#stopped ? done() : this.#promote(member, done)));
       return;
     }
     this.#change(
@@ -86,7 +86,7 @@ export class Operator {
   }
 
   /** It is started whatever was answered: its addition may be in the log, and in a cluster of two only it can commit that. */
-  #begin(member: WorldMember, then: () => void): void {
+  #startMember(member: WorldMember, then: () => void): void {
     member.start();
     then();
   }
@@ -98,43 +98,43 @@ export class Operator {
   }
 
   #change(
-    what: string,
-    ask: (replica: Replica) => Promise<unknown>,
+    description: string,
+    request: (replica: Replica) => Promise<unknown>,
     done: (ok: boolean) => void,
-    holds: () => boolean,
+    isCommitted: () => boolean,
   ): void {
     const world = this.#world;
     let attempts = 0;
     const attempt = (): void => {
-      if (holds()) {
-        world.trace.note("operator", `${what}: done`);
+      if (isCommitted()) {
+        world.trace.note("operator", `${description}: done`);
         return done(true);
       }
-      if (this.#retired || attempts++ >= ATTEMPTS) {
-        world.trace.note("operator", `${what}: given up`);
+      if (this.#stopped || attempts++ >= MAX_ATTEMPTS) {
+        world.trace.note("operator", `${description}: given up`);
         return done(false);
       }
       const member = world.leader;
-      const again = (why: string): void => {
-        world.trace.note("operator", `${what}: ${why}`);
-        world.later(AGAIN_MS, attempt);
+      const retry = (reason: string): void => {
+        world.trace.note("operator", `${description}: ${reason}`);
+        world.later(RETRY_DELAY_MS, attempt);
       };
       const replica = member?.replica ?? null;
-      if (member === null || replica === null) return again("nobody leads");
-      let answered = false;
-      const answer = (why: string): void => {
-        if (answered) return;
-        answered = true;
-        again(why);
+      if (member === null || replica === null) return retry("nobody leads");
+      let settled = false;
+      const retryOnce = (reason: string): void => {
+        if (settled) return;
+        settled = true;
+        retry(reason);
       };
       member.enter(() => {
-        ask(replica).then(
-          () => answer("answered"),
-          (error: unknown) => answer(isError(error) ? error.message : String(error)),
+        request(replica).then(
+          () => retryOnce("answered"),
+          (error: unknown) => retryOnce(isError(error) ? error.message : String(error)),
         );
       });
       // Its process may die, or stand still, without an answer.
-      world.later(10 * AGAIN_MS, () => answer("no answer"));
+      world.later(10 * RETRY_DELAY_MS, () => retryOnce("no answer"));
     };
     attempt();
   }

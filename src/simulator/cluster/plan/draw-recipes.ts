@@ -4,12 +4,12 @@ import { SeededRandom } from "../../../server/consensus/random.ts";
 import { pick } from "./pick.ts";
 import type { ClusterPlan, Plan } from "./plan.ts";
 import {
-  type ProgramFault,
-  type ProgramFaultKind,
+  type ClientFault,
+  type ClientFaultKind,
+  type DatabaseFaultKind,
+  type OperationName,
   type RecipePlan,
   recipeNames,
-  type UseName,
-  type VaultFaultKind,
 } from "./recipe-plan.ts";
 
 /** Two clocks may differ by this share before a session may end later for its program than for the cluster. */
@@ -17,81 +17,81 @@ const CLOCK_DRIFT = 0.0099;
 const DURATIONS_MS = [3_000, 4_000, 4_000, 6_000, 8_000, 12_000];
 
 interface Profile {
-  readonly chance: number;
+  readonly probability: number;
   readonly weight: number;
   readonly forMs: readonly [number, number];
   /** `forMs` is in sessions' times to live, not in ms. */
-  readonly inLives?: true;
+  readonly inTtls?: true;
   readonly amount?: readonly [number, number];
 }
 
 type DrawnKind = Exclude<
-  ProgramFaultKind,
-  VaultFaultKind | "appliedWithError" | "quotaExceeded" | "cutAtDecision" | "splitAtRecord"
+  ClientFaultKind,
+  DatabaseFaultKind | "appliedWithError" | "quotaExceeded" | "cutAtDecision" | "splitAtRecord"
 >;
 
 const profiles: { readonly [kind in DrawnKind]: Profile } = {
-  crash: { chance: 0.4, weight: 2, forMs: [10, 2_000] },
-  kill: { chance: 0.5, weight: 2, forMs: [10, 2_000] },
-  pause: { chance: 0.6, weight: 4, forMs: [0.02, 2.5], inLives: true },
-  freeze: { chance: 0.3, weight: 2, forMs: [0.02, 2.5], inLives: true },
-  cutOff: { chance: 0.6, weight: 4, forMs: [0.05, 2.5], inLives: true },
-  slowWay: { chance: 0.4, weight: 3, forMs: [0.1, 3], inLives: true, amount: [5, 2_500] },
-  resetWays: { chance: 0.4, weight: 2, forMs: [0, 0] },
-  forgottenWays: { chance: 0.3, weight: 2, forMs: [0, 0] },
-  clockRate: { chance: 0.3, weight: 1, forMs: [2_000, 10_000], amount: [1 - CLOCK_DRIFT, 1 + CLOCK_DRIFT] },
+  crash: { probability: 0.4, weight: 2, forMs: [10, 2_000] },
+  kill: { probability: 0.5, weight: 2, forMs: [10, 2_000] },
+  pause: { probability: 0.6, weight: 4, forMs: [0.02, 2.5], inTtls: true },
+  freeze: { probability: 0.3, weight: 2, forMs: [0.02, 2.5], inTtls: true },
+  cutOff: { probability: 0.6, weight: 4, forMs: [0.05, 2.5], inTtls: true },
+  slowWay: { probability: 0.4, weight: 3, forMs: [0.1, 3], inTtls: true, amount: [5, 2_500] },
+  resetWays: { probability: 0.4, weight: 2, forMs: [0, 0] },
+  forgottenWays: { probability: 0.3, weight: 2, forMs: [0, 0] },
+  clockRate: { probability: 0.3, weight: 1, forMs: [2_000, 10_000], amount: [1 - CLOCK_DRIFT, 1 + CLOCK_DRIFT] },
 };
 
 /** Time with faults, in ms. Sessions live for whole seconds. */
-export function recipeDurationMs(seed: number, given: number | undefined): number {
-  return given ?? pick(new SeededRandom(seed ^ 0x64757261), DURATIONS_MS);
+export function recipeDurationMs(seed: number, override: number | undefined): number {
+  return override ?? pick(new SeededRandom(seed ^ 0x64757261), DURATIONS_MS);
 }
 
 /** What the plan of a seed becomes with programs in it that use recipes. */
 export function withRecipes(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed ^ 0x72656369);
-  return withPrograms(
+  return withClientProcesses(
     plan,
-    drawPrograms(random, plan.cluster, plan.durationMs, { names: recipeNames, mostPrograms: 5 }),
+    drawClientProcesses(random, plan.cluster, plan.durationMs, { names: recipeNames, maxClients: 5 }),
   );
 }
 
 /** Programs in place of plain clients. */
-export function withPrograms(plan: Plan, recipes: RecipePlan): Plan {
+export function withClientProcesses(plan: Plan, recipes: RecipePlan): Plan {
   return {
     ...plan,
     // Room for all: what is full refuses writes, which is not what recipes are tried by.
     cluster: { ...plan.cluster, quotaBytes: 64 << 20 },
     workload: { ...plan.workload, clients: 0, watchers: 0, readers: 0, leaseholders: 0, lockers: 0 },
     faults: plan.faults.map((fault) =>
-      fault.kind === "clockRate" ? { ...fault, amount: near1(fault.amount) } : fault,
+      fault.kind === "clockRate" ? { ...fault, amount: clampClockRate(fault.amount) } : fault,
     ),
     recipes,
   };
 }
 
 /** The members' clocks may be wrong by more than a session bears. */
-function near1(rate: number): number {
+function clampClockRate(rate: number): number {
   return 1 + Math.max(-CLOCK_DRIFT, Math.min(CLOCK_DRIFT, rate - 1));
 }
 
-interface ProgramDraw {
+interface ClientDrawOptions {
   /** What there is to do; each program does all that is drawn of it. */
-  readonly names: readonly UseName[];
-  readonly mostPrograms: number;
+  readonly names: readonly OperationName[];
+  readonly maxClients: number;
 }
 
-export function drawPrograms(
+export function drawClientProcesses(
   random: SeededRandom,
   { members, electionMs }: ClusterPlan,
   durationMs: number,
-  { names, mostPrograms }: ProgramDraw,
+  { names, maxClients }: ClientDrawOptions,
 ): RecipePlan {
   const share = random.between(0.15, 0.7);
   const drawn = names.filter(() => random.chance(share));
-  const least = Math.ceil((1.5 * electionMs) / 1_000);
-  const programs = 2 + random.below(mostPrograms - 1);
-  const ttlMs = 1_000 * (least + random.below(3));
+  const minTtlSeconds = Math.ceil((1.5 * electionMs) / 1_000);
+  const programs = 2 + random.below(maxClients - 1);
+  const ttlMs = 1_000 * (minTtlSeconds + random.below(3));
   return {
     programs,
     recipes: drawn.length === 0 ? [pick(random, names)] : drawn,
@@ -112,35 +112,38 @@ export function drawPrograms(
     keepalive: { timeMs: pick(random, [500, 3_000]), timeoutMs: pick(random, [300, 1_500]) },
     work: null,
     transactions: null,
-    faults: drawProgramFaults(random, { programs, members, ttlMs, durationMs }),
+    faults: drawClientFaults(random, { programs, members, ttlMs, durationMs }),
   };
 }
 
-interface FaultDraw {
+interface FaultDrawOptions {
   readonly programs: number;
   readonly members: number;
   readonly ttlMs: number;
   readonly durationMs: number;
 }
 
-function drawProgramFaults(random: SeededRandom, { programs, members, ttlMs, durationMs }: FaultDraw): ProgramFault[] {
+function drawClientFaults(
+  random: SeededRandom,
+  { programs, members, ttlMs, durationMs }: FaultDrawOptions,
+): ClientFault[] {
   const all = Object.keys(profiles) as DrawnKind[];
-  const bag = all.flatMap((kind) => {
-    const { chance, weight } = profiles[kind];
-    return random.chance(chance) ? Array.from({ length: weight }, () => kind) : [];
+  const weightedKinds = all.flatMap((kind) => {
+    const { probability, weight } = profiles[kind];
+    return random.chance(probability) ? Array.from({ length: weight }, () => kind) : [];
   });
   const pauseMs = random.between(100, 1_500);
-  const faults: ProgramFault[] = [];
-  if (bag.length === 0) return faults;
+  const faults: ClientFault[] = [];
+  if (weightedKinds.length === 0) return faults;
   for (let at = random.between(0, 500); ; ) {
     at += random.between(0, 2 * pauseMs);
     if (at >= durationMs) return faults;
-    const kind = pick(random, bag);
-    const { forMs, inLives, amount } = profiles[kind];
+    const kind = pick(random, weightedKinds);
+    const { forMs, inTtls, amount } = profiles[kind];
     faults.push({
       kind,
       at,
-      forMs: random.between(...forMs) * (inLives === true ? ttlMs : 1),
+      forMs: random.between(...forMs) * (inTtls === true ? ttlMs : 1),
       target: random.below(programs),
       // Often all of them.
       members: random.chance(0.4) ? 2 ** 16 - 1 : 1 + random.below(2 ** members - 1),

@@ -1,11 +1,11 @@
 /** The plan of `quorate simulate --three-phase`: short runs whose faults target the commit protocol. */
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { Fault } from "../faults/fault.ts";
-import { drawPrograms, withPrograms } from "./draw-recipes.ts";
-import { drawTransactions, drawVaultFaults } from "./draw-transactions.ts";
+import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
+import { drawDatabaseFaults, drawTransactions } from "./draw-transactions.ts";
 import { pick } from "./pick.ts";
 import type { Plan } from "./plan.ts";
-import { CLUSTER, FIRST_VAULT_BIT, type ProgramFault } from "./recipe-plan.ts";
+import { ALL_MEMBERS_MASK, type ClientFault, FIRST_DATABASE_BIT } from "./recipe-plan.ts";
 import type { TransactionPlan } from "./transaction-plan.ts";
 
 /** Three-phase commit needs neither consensus nor session expiry, so a small cluster and a short run suffice. */
@@ -18,7 +18,7 @@ export const THREE_PHASE_DEFAULTS = {
 export function withThreePhase(plan: Plan): Plan {
   const { durationMs, cluster } = plan;
   const random = new SeededRandom(plan.seed ^ 0x3370_6321);
-  const drawn = drawPrograms(random, cluster, durationMs, { names: ["transfers"], mostPrograms: 3 });
+  const drawn = drawClientProcesses(random, cluster, durationMs, { names: ["transfers"], maxClients: 3 });
   const vaults = pick(random, [3, 3, 4, 5]);
   const transactions: TransactionPlan = {
     ...drawTransactions(random),
@@ -40,23 +40,23 @@ export function withThreePhase(plan: Plan): Plan {
   };
   const faults = [
     ...drawn.faults,
-    ...drawVaultFaults(random, transactions, durationMs),
+    ...drawDatabaseFaults(random, transactions, durationMs),
     ...drawPartitions(random, drawn.programs, vaults, durationMs),
   ];
   // Clients need the cluster once before their first transaction.
   const delayed = plan.faults.map((fault): Fault => ({ ...fault, at: (durationMs + fault.at) / 2 }));
-  return withPrograms(
+  return withClientProcesses(
     { ...plan, cluster: { ...cluster, chunking: false, snapshotCount: 100_000 }, faults: delayed },
     { ...drawn, thinkMs: 100, compacts: false, transactions, faults: faults.sort((a, b) => a.at - b.at) },
   );
 }
 
 /** A sequence of partitions, at least one. Each divides the programs and the participants into two sides. */
-function drawPartitions(random: SeededRandom, programs: number, vaults: number, durationMs: number): ProgramFault[] {
-  const faults: ProgramFault[] = [];
+function drawPartitions(random: SeededRandom, programs: number, vaults: number, durationMs: number): ClientFault[] {
+  const faults: ClientFault[] = [];
   for (let at = random.between(0, durationMs / 4); at < durationMs; ) {
     const forMs = random.between(100, 900);
-    const members = ((1 + random.below(2 ** vaults - 2)) << FIRST_VAULT_BIT) | pick(random, [0, CLUSTER]);
+    const members = ((1 + random.below(2 ** vaults - 2)) << FIRST_DATABASE_BIT) | pick(random, [0, ALL_MEMBERS_MASK]);
     faults.push({
       kind: "splitAtRecord",
       at,

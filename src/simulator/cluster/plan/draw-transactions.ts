@@ -1,27 +1,36 @@
 /** What a seed stands for when programs change several places together: drawn from a stream of its own. */
 
 import { SeededRandom } from "../../../server/consensus/random.ts";
-import { drawPrograms, withPrograms } from "./draw-recipes.ts";
+import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
 import { pick } from "./pick.ts";
 import type { Plan } from "./plan.ts";
-import { CLUSTER, FIRST_VAULT_BIT, type ProgramFault, type RecipePlan, type VaultFaultKind } from "./recipe-plan.ts";
+import {
+  ALL_MEMBERS_MASK,
+  type ClientFault,
+  type DatabaseFaultKind,
+  FIRST_DATABASE_BIT,
+  type RecipePlan,
+} from "./recipe-plan.ts";
 import { type TransactionPlan, transactionNames } from "./transaction-plan.ts";
 
-const VAULT_FAULTS: readonly VaultFaultKind[] = ["crashVault", "killVault", "pauseVault"];
-const LONGEST_OUTAGE_MS = 3_000;
+const DATABASE_FAULTS: readonly DatabaseFaultKind[] = ["crashVault", "killVault", "pauseVault"];
+const MAX_OUTAGE_MS = 3_000;
 
 /** What the plan of a seed becomes with programs in it that use transactions over several places. */
 export function withTransactions(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed ^ 0x7478_6e73);
-  const programs = drawPrograms(random, plan.cluster, plan.durationMs, { names: transactionNames, mostPrograms: 3 });
+  const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, {
+    names: transactionNames,
+    maxClients: 3,
+  });
   const transactions = drawTransactions(random);
   const faults = [
-    ...programs.faults.map((fault) => ({ ...fault, members: drawPlaces(random, fault, transactions) })),
-    ...drawVaultFaults(random, transactions, plan.durationMs),
+    ...programs.faults.map((fault) => ({ ...fault, members: drawAffectedHosts(random, fault, transactions) })),
+    ...drawDatabaseFaults(random, transactions, plan.durationMs),
     ...(random.chance(0.5) ? [drawCutAtDecision(random, programs, plan.durationMs)] : []),
   ];
   faults.sort((a, b) => a.at - b.at);
-  return withPrograms(plan, { ...programs, transactions, faults });
+  return withClientProcesses(plan, { ...programs, transactions, faults });
 }
 
 export function drawTransactions(random: SeededRandom): TransactionPlan {
@@ -44,10 +53,10 @@ export function drawTransactions(random: SeededRandom): TransactionPlan {
 }
 
 /** A way may be bad to members, to vaults, or to both. */
-function drawPlaces(random: SeededRandom, { members }: ProgramFault, { vaults }: TransactionPlan): number {
-  const ofVaults = (1 + random.below(2 ** vaults - 1)) << FIRST_VAULT_BIT;
-  const ofMembers = members & CLUSTER;
-  return pick(random, [ofMembers, ofVaults, ofMembers | ofVaults]);
+function drawAffectedHosts(random: SeededRandom, { members }: ClientFault, { vaults }: TransactionPlan): number {
+  const databaseBits = (1 + random.below(2 ** vaults - 1)) << FIRST_DATABASE_BIT;
+  const memberBits = members & ALL_MEMBERS_MASK;
+  return pick(random, [memberBits, databaseBits, memberBits | databaseBits]);
 }
 
 /** Random timing rarely hits the one round trip in which a decision is in doubt. The cut usually outlasts the session. */
@@ -55,7 +64,7 @@ export function drawCutAtDecision(
   random: SeededRandom,
   { programs, ttlMs }: RecipePlan,
   durationMs: number,
-): ProgramFault {
+): ClientFault {
   const at = random.between(0, durationMs / 2);
   const forMs = random.between(0.8, 2) * ttlMs;
   return {
@@ -63,17 +72,28 @@ export function drawCutAtDecision(
     at,
     forMs,
     target: random.below(programs),
-    members: CLUSTER,
+    members: ALL_MEMBERS_MASK,
     amount: random.below(2),
   };
 }
 
-export function drawVaultFaults(random: SeededRandom, { vaults }: TransactionPlan, durationMs: number): ProgramFault[] {
+export function drawDatabaseFaults(
+  random: SeededRandom,
+  { vaults }: TransactionPlan,
+  durationMs: number,
+): ClientFault[] {
   const pauseMs = pick(random, [500, 2_000, 100_000]);
-  const faults: ProgramFault[] = [];
+  const faults: ClientFault[] = [];
   for (let at = random.between(0, 2 * pauseMs); at < durationMs; at += random.between(0, 2 * pauseMs)) {
-    const forMs = random.between(10, LONGEST_OUTAGE_MS);
-    faults.push({ kind: pick(random, VAULT_FAULTS), at, forMs, target: random.below(vaults), members: 0, amount: 0 });
+    const forMs = random.between(10, MAX_OUTAGE_MS);
+    faults.push({
+      kind: pick(random, DATABASE_FAULTS),
+      at,
+      forMs,
+      target: random.below(vaults),
+      members: 0,
+      amount: 0,
+    });
   }
   return faults;
 }

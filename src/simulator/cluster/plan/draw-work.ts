@@ -1,7 +1,7 @@
 /** What a seed stands for when programs use queues, tasks and schedules: drawn from a stream of its own. */
 
 import { SeededRandom } from "../../../server/consensus/random.ts";
-import { drawPrograms, withPrograms } from "./draw-recipes.ts";
+import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
 import { pick } from "./pick.ts";
 import type { Plan } from "./plan.ts";
 import type { RecipePlan } from "./recipe-plan.ts";
@@ -15,10 +15,10 @@ export function withWork(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed ^ 0x71756575);
   // Each receives beside what it sends, and a message is several transactions.
   const pace = { thinkMs: pick(random, [100, 300, 1_000]), holdMs: pick(random, [2, 20, 100, 300]) };
-  const programs = drawPrograms(random, plan.cluster, plan.durationMs, { names: workNames, mostPrograms: 3 });
+  const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: workNames, maxClients: 3 });
   const recipes = { ...programs, ...pace, work: drawWork(random) };
   const handoffs = new SeededRandom(plan.seed ^ 0x68616e64).chance(0.3);
-  return withPrograms(plan, handoffs ? withHandoffs(recipes) : recipes);
+  return withClientProcesses(plan, handoffs ? withHandoffs(recipes) : recipes);
 }
 
 /** A sender hands a message directly to a consumer only if both see a steady flow of small messages, and the consumer waits. */

@@ -2,9 +2,9 @@
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { pick } from "./pick.ts";
 import type { Plan } from "./plan.ts";
-import type { ProgramFault } from "./recipe-plan.ts";
+import type { ClientFault } from "./recipe-plan.ts";
 
-const LONGEST_MS = 1_500;
+const MAX_DURATION_MS = 1_500;
 
 /** Every plan with programs gets at least one `appliedWithError`. */
 export function withWriteErrors(plan: Plan): Plan {
@@ -12,11 +12,11 @@ export function withWriteErrors(plan: Plan): Plan {
   if (recipes === null) return plan;
   const random = new SeededRandom(plan.seed ^ 0x6e6f_7370);
   const pauseMs = pick(random, [300, 1_500, 6_000]);
-  const fullChance = pick(random, [0, 0.5]);
-  const added: ProgramFault[] = [];
+  const quotaProbability = pick(random, [0, 0.5]);
+  const added: ClientFault[] = [];
   for (let at = random.between(0, durationMs / 2); at < durationMs; ) {
-    const isFull = added.length > 0 && random.chance(fullChance);
-    const forMs = random.between(50, LONGEST_MS);
+    const isFull = added.length > 0 && random.chance(quotaProbability);
+    const forMs = random.between(50, MAX_DURATION_MS);
     added.push({
       kind: isFull ? "quotaExceeded" : "appliedWithError",
       at,

@@ -48,26 +48,26 @@ const DURATIONS_MS = [1_000, 1_500, 2_000, 2_000, 3_000, 3_000, 4_000, 5_000, 8_
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-export function drawPlan(seed: number, given: PlanOptions = {}): Plan {
-  const options = given.threePhase === true ? { ...THREE_PHASE_DEFAULTS, ...given } : given;
+export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
+  const options = overrides.threePhase === true ? { ...THREE_PHASE_DEFAULTS, ...overrides } : overrides;
   // Separate streams: what one part draws does not shift the others.
-  const clusterDraws = new SeededRandom(seed ^ 0x636c7573);
-  const workloadDraws = new SeededRandom(seed ^ 0x776f726b);
-  const faultDraws = new SeededRandom(seed ^ 0x6661756c);
-  const drawn = drawCluster(clusterDraws, options);
+  const clusterRandom = new SeededRandom(seed ^ 0x636c7573);
+  const workloadRandom = new SeededRandom(seed ^ 0x776f726b);
+  const faultRandom = new SeededRandom(seed ^ 0x6661756c);
+  const drawn = drawCluster(clusterRandom, options);
   const phase2Quorum = drawPhase2Quorum(new SeededRandom(seed ^ 0x71756f72), drawn, options);
   const cluster = withFastPaths(seed, { ...drawn, phase2Quorum });
-  const drawnMs = pick(workloadDraws, DURATIONS_MS);
-  const programs = programsOf(options);
-  const durationMs = programs === null ? (options.durationMs ?? drawnMs) : recipeDurationMs(seed, options.durationMs);
+  const drawnMs = pick(workloadRandom, DURATIONS_MS);
+  const addClients = clientWorkloadOf(options);
+  const durationMs = addClients === null ? (options.durationMs ?? drawnMs) : recipeDurationMs(seed, options.durationMs);
   const { members, electionMs } = cluster;
-  const faults = drawFaults(faultDraws, { members, durationMs, electionMs, only: options.faults ?? null });
-  const plan = { seed, durationMs, cluster, workload: drawWorkload(workloadDraws), faults, recipes: null };
-  const whole = programs === null ? plan : withWriteErrors(programs(plan));
+  const faults = drawFaults(faultRandom, { members, durationMs, electionMs, only: options.faults ?? null });
+  const plan = { seed, durationMs, cluster, workload: drawWorkload(workloadRandom), faults, recipes: null };
+  const whole = addClients === null ? plan : withWriteErrors(addClients(plan));
   return options.keep === undefined ? whole : withFaults(whole, options.keep);
 }
 
-function programsOf({ recipes, work, transactions, threePhase }: PlanOptions): ((plan: Plan) => Plan) | null {
+function clientWorkloadOf({ recipes, work, transactions, threePhase }: PlanOptions): ((plan: Plan) => Plan) | null {
   if (recipes === true) return withRecipes;
   if (threePhase === true) return withThreePhase;
   if (work === true) return withWork;
@@ -103,42 +103,42 @@ function drawPhase2Quorum(
 }
 
 function drawCluster(random: SeededRandom, options: PlanOptions): Omit<ClusterPlan, "phase2Quorum" | keyof FastPaths> {
-  const often = (probability: number): boolean => random.chance(probability);
+  const withProbability = (probability: number): boolean => random.chance(probability);
   const members = options.members ?? pick(random, [1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
   // All that a cluster waits for is in proportion to this; a shorter one does the same in less time.
   const electionMs = pick(random, [150, 300, 300, 300, 1_000]);
   const heartbeatMs = electionMs / pick(random, [5, 10]);
-  const snapshots = often(0.7);
-  const smallMessages = often(0.5);
+  const snapshots = withProbability(0.7);
+  const smallMessages = withProbability(0.5);
   return {
     engine: options.engine ?? "raft",
     members,
     electionMs,
     heartbeatMs,
-    leaseReads: often(0.5),
-    priorities: often(0.2),
-    snapshotCount: snapshots ? 5 + random.below(often(0.5) ? 30 : 300) : 100_000,
-    snapshotCatchupEntries: often(0.7) ? random.below(30) : 5_000,
-    historyBudgetBytes: often(0.3) ? 2 * KIB + random.below(30 * KIB) : 0,
-    quotaBytes: often(0.1) ? 8 * KIB + random.below(16 * KIB) : 64 * MIB,
+    leaseReads: withProbability(0.5),
+    priorities: withProbability(0.2),
+    snapshotCount: snapshots ? 5 + random.below(withProbability(0.5) ? 30 : 300) : 100_000,
+    snapshotCatchupEntries: withProbability(0.7) ? random.below(30) : 5_000,
+    historyBudgetBytes: withProbability(0.3) ? 2 * KIB + random.below(30 * KIB) : 0,
+    quotaBytes: withProbability(0.1) ? 8 * KIB + random.below(16 * KIB) : 64 * MIB,
     watchProgressIntervalMs: 100 + random.below(1_000),
     tuning: {
       tickMs: heartbeatMs / pick(random, [1, 2]),
       segmentBytes: pick(random, [4, 8, 16, 64, 256]) * KIB,
-      snapshotLogBytes: often(0.2) ? 8 * KIB + random.below(64 * KIB) : 64 * MIB,
-      catchUpBytes: often(0.3) ? random.below(8 * KIB) : 64 * MIB,
-      snapshotChunkBytes: often(0.5) ? KIB + random.below(8 * KIB) : MIB,
+      snapshotLogBytes: withProbability(0.2) ? 8 * KIB + random.below(64 * KIB) : 64 * MIB,
+      catchUpBytes: withProbability(0.3) ? random.below(8 * KIB) : 64 * MIB,
+      snapshotChunkBytes: withProbability(0.5) ? KIB + random.below(8 * KIB) : MIB,
       snapshotResendMs: pick(random, [50, 2_000]),
       maxMessageBytes: smallMessages ? 100 + random.below(2_000) : MIB,
-      maxInflightMessages: often(0.5) ? 1 + random.below(8) : 512,
-      maxInflightBytes: often(0.3) ? KIB + random.below(8 * KIB) : 32 * MIB,
-      maxUncommittedBytes: often(0.2) ? 2 * KIB + random.below(16 * KIB) : 128 * MIB,
+      maxInflightMessages: withProbability(0.5) ? 1 + random.below(8) : 512,
+      maxInflightBytes: withProbability(0.3) ? KIB + random.below(8 * KIB) : 32 * MIB,
+      maxUncommittedBytes: withProbability(0.2) ? 2 * KIB + random.below(16 * KIB) : 128 * MIB,
       commitNoticeMs: pick(random, [0, 2, 2, 20, 60]),
-      maxPendingCommands: often(0.15) ? 3 + random.below(10) : 50_000,
+      maxPendingCommands: withProbability(0.15) ? 3 + random.below(10) : 50_000,
       callTimeoutMs: pick(random, [500, 5_000]),
-      links: often(0.7) ? drawLinks(random, electionMs) : {},
+      links: withProbability(0.7) ? drawLinks(random, electionMs) : {},
     },
-    chunking: often(0.3),
+    chunking: withProbability(0.3),
     minDelayMs: 0.1,
     maxDelayMs: Math.min(pick(random, [0.5, 2, 2, 10, 50]), electionMs / 20),
     writeMs: pick(random, [0.05, 0.2, 1]),
@@ -158,8 +158,9 @@ function drawLinks(random: SeededRandom, electionMs: number): Partial<TransportL
 }
 
 function drawWorkload(random: SeededRandom): WorkloadPlan {
-  const often = (probability: number): boolean => random.chance(probability);
-  const weight = (probability: number, most: number): number => (often(probability) ? 1 + random.below(most) : 0);
+  const withProbability = (probability: number): boolean => random.chance(probability);
+  const weight = (probability: number, max: number): number =>
+    withProbability(probability) ? 1 + random.below(max) : 0;
   return {
     clients: 2 + random.below(5),
     thinkMs: pick(random, [15, 40, 100, 200, 400]),
@@ -177,10 +178,10 @@ function drawWorkload(random: SeededRandom): WorkloadPlan {
       compact: weight(0.4, 1),
     },
     patienceMs: pick(random, [300, 1_000, 3_000, 8_000]),
-    watchers: often(0.6) ? 1 + random.below(2) : 0,
-    readers: often(0.4) ? 1 : 0,
-    leaseholders: often(0.5) ? 1 + random.below(2) : 0,
+    watchers: withProbability(0.6) ? 1 + random.below(2) : 0,
+    readers: withProbability(0.4) ? 1 : 0,
+    leaseholders: withProbability(0.5) ? 1 + random.below(2) : 0,
     leaseSteps: 12,
-    lockers: often(0.4) ? 2 : 0,
+    lockers: withProbability(0.4) ? 2 : 0,
   };
 }

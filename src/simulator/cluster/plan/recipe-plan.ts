@@ -25,10 +25,10 @@ export const recipeNames = [
 ] as const;
 export type RecipeName = (typeof recipeNames)[number];
 /** What a program does again and again. */
-export type UseName = RecipeName | WorkName | TransactionName;
+export type OperationName = RecipeName | WorkName | TransactionName;
 
 /** In words, for people: what each kind does. */
-export const programFaultKinds = {
+export const clientFaultKinds = {
   crash: "the application's machine loses power and restarts after `forMs`",
   kill: "the application gets SIGKILL and restarts after `forMs`",
   pause: "the application is paused (SIGSTOP) while its clock keeps running",
@@ -46,17 +46,17 @@ export const programFaultKinds = {
   killVault: "a transaction participant gets SIGKILL and restarts after `forMs`",
   pauseVault: "a transaction participant is paused (SIGSTOP)",
 } as const;
-export type ProgramFaultKind = keyof typeof programFaultKinds;
+export type ClientFaultKind = keyof typeof clientFaultKinds;
 /** Those of participants of transactions that are no stores (`simulator/cluster/transactions/sim-database.ts`). */
-export type VaultFaultKind = "crashVault" | "killVault" | "pauseVault";
+export type DatabaseFaultKind = "crashVault" | "killVault" | "pauseVault";
 
 /** Of clusters that are never so large. */
-export const FIRST_VAULT_BIT = 12;
+export const FIRST_DATABASE_BIT = 12;
 /** The value of `ProgramFault.members` for all members and no vault. */
-export const CLUSTER: number = 2 ** FIRST_VAULT_BIT - 1;
+export const ALL_MEMBERS_MASK: number = 2 ** FIRST_DATABASE_BIT - 1;
 
-export interface ProgramFault {
-  readonly kind: ProgramFaultKind;
+export interface ClientFault {
+  readonly kind: ClientFaultKind;
   /** Milliseconds of true time since the start. */
   readonly at: number;
   readonly forMs: number;
@@ -69,7 +69,7 @@ export interface ProgramFault {
 
 export interface RecipePlan {
   readonly programs: number;
-  readonly recipes: readonly UseName[];
+  readonly recipes: readonly OperationName[];
   /** Resources of each kind. */
   readonly names: number;
   /** Of the programs' sessions. */
@@ -88,17 +88,17 @@ export interface RecipePlan {
   /** Null: no transactions over several places. */
   readonly transactions: TransactionPlan | null;
   /** By time. */
-  readonly faults: readonly ProgramFault[];
+  readonly faults: readonly ClientFault[];
 }
 
-export function isVaultFault(kind: ProgramFaultKind): kind is VaultFaultKind {
+export function isDatabaseFault(kind: ClientFaultKind): kind is DatabaseFaultKind {
   return kind === "crashVault" || kind === "killVault" || kind === "pauseVault";
 }
 
-export function describeProgramFault({ kind, at, forMs, target, members, amount }: ProgramFault): string {
+export function describeClientFault({ kind, at, forMs, target, members, amount }: ClientFault): string {
   const facts = [`at ${at.toFixed(1)} ms`];
   if (forMs > 0) facts.push(`for ${forMs.toFixed(1)} ms`);
-  if (isVaultFault(kind)) return `${kind} ${facts.join(", ")}, vault${target}`;
+  if (isDatabaseFault(kind)) return `${kind} ${facts.join(", ")}, vault${target}`;
   facts.push(`program p${target}`, `members ${members.toString(2)}`);
   if (amount !== 0) facts.push(`amount ${amount.toFixed(3)}`);
   return `${kind} of a program ${facts.join(", ")}`;

@@ -3,10 +3,10 @@
  * for. Checkers hold it against the cluster's one history.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import type { Moment, Truth, Violation } from "../history.ts";
+import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
 
 /** Who must be gone before somebody may be let in: keys that were created before its own. */
-export interface Line {
+export interface WaitQueue {
   /** Keys of those who stand in its way begin with this. */
   readonly blocking: ByteString;
   /** So many permits there are, and each key's value says how many it wants; null: whoever is before excludes. */
@@ -22,7 +22,7 @@ export interface Holding {
   /** The revision at which its key was created. */
   readonly fence: number;
   /** Null: it stands in no line. */
-  readonly line: Line | null;
+  readonly waitQueue: WaitQueue | null;
   /** How much it takes of `limit`. */
   readonly weight: number;
   /** The most that may be held at once; infinite: nothing is excluded. */
@@ -31,11 +31,11 @@ export interface Holding {
   readonly shares: boolean;
   /** Fences are in the order of grants. */
   readonly ordered: boolean;
-  readonly granted: Moment;
+  readonly granted: EventTime;
   /** It said so itself when it was given out. */
   readonly heldWhenGranted: boolean;
   /** When it was over by the program's own knowledge; null: it holds still. A process that sleeps knows what its clock knows. */
-  ended: Moment | null;
+  ended: EventTime | null;
   /** Its clock stood still meanwhile: it may believe that it holds what it has lost long since. Its fence tells. */
   clockStopped: boolean;
 }
@@ -43,14 +43,14 @@ export interface Holding {
 /** A write to a resource outside of the cluster that refuses a fence smaller than one it has seen. */
 export interface FencedWrite {
   readonly holding: Holding;
-  readonly moment: Moment;
+  readonly moment: EventTime;
   readonly accepted: boolean;
   /** It took no time, and its writer had just looked whether it holds the lock. */
   readonly prompt: boolean;
 }
 
 /** What one change became, as far as its program knows. `refused`: it was told that nothing was changed. */
-export type Fate = "under way" | "acknowledged" | "unknown" | "refused";
+export type WriteOutcome = "under way" | "acknowledged" | "unknown" | "refused";
 
 /** A change that must count once. */
 export interface Change {
@@ -58,16 +58,16 @@ export interface Change {
   /** The key that it changes. */
   readonly key: ByteString;
   /** Its number among the changes of this key, from 0: how it is found in the value. */
-  readonly token: number;
-  readonly invoked: Moment;
-  returned: Moment | null;
-  fate: Fate;
+  readonly sequence: number;
+  readonly invoked: EventTime;
+  returned: EventTime | null;
+  outcome: WriteOutcome;
   /** The value that it made, as it was told; null: it was told none. */
-  told: string | null;
+  reported: string | null;
 }
 
 /** An id that was given to a program. */
-export interface DrawnId {
+export interface GeneratedId {
   readonly source: string;
   readonly program: string;
   readonly id: bigint;
@@ -79,8 +79,8 @@ export interface PassedWait {
   readonly key: ByteString;
   /** It is open while the key does not exist, or has this value. */
   readonly openWith: ByteString | null;
-  readonly began: Moment;
-  readonly passed: Moment;
+  readonly began: EventTime;
+  readonly passed: EventTime;
 }
 
 /** A leader as an observer was told. */
@@ -95,7 +95,7 @@ export interface RecipeHistory {
   readonly holdings: readonly Holding[];
   readonly writes: readonly FencedWrite[];
   readonly changes: readonly Change[];
-  readonly ids: readonly DrawnId[];
+  readonly ids: readonly GeneratedId[];
   readonly waits: readonly PassedWait[];
   readonly leaders: readonly SeenLeader[];
 }
@@ -104,5 +104,5 @@ export interface RecipeChecker {
   readonly name: string;
   /** Where the property is defined. */
   readonly source: string;
-  check(history: RecipeHistory, truth: Truth): Violation | null;
+  check(history: RecipeHistory, truth: ReferenceHistory): Violation | null;
 }

@@ -1,12 +1,12 @@
 /** Writes down who holds what, and until when by its own knowledge. */
 import type { Session } from "../../../client/session/session.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import type { ProgramLife } from "../client-processes/client-process.ts";
-import type { Moment } from "../history.ts";
+import type { ClientIncarnation } from "../client-processes/client-process.ts";
+import type { EventTime } from "../history.ts";
 import type { Holding } from "./history.ts";
 
 /** How something is held, beside what the hold itself says. */
-export type Manner = Pick<Holding, "resource" | "line" | "weight" | "limit" | "shares" | "ordered">;
+export type HoldMode = Pick<Holding, "resource" | "waitQueue" | "weight" | "limit" | "shares" | "ordered">;
 
 /** Of something that one at a time holds. */
 export const EXCLUSIVE = { weight: 1, limit: 1, shares: false, ordered: true } as const;
@@ -24,9 +24,9 @@ export interface Held {
 }
 
 /** Longer than a message takes on its way, ms. */
-const OLD_NEWS_MS = 3_000;
+const MAX_MESSAGE_AGE_MS = 3_000;
 
-interface Open {
+interface ActiveHold {
   readonly holding: Holding;
   readonly hold: Held;
   /** True time at which a process that sleeps would learn of the end, were it asked; null: it does not sleep. */
@@ -35,83 +35,84 @@ interface Open {
 
 export class HoldingRecorder {
   readonly holdings: Holding[] = [];
-  readonly #moment: () => Moment;
-  readonly #open = new Map<ProgramLife, Set<Open>>();
+  readonly #moment: () => EventTime;
+  readonly #activeHolds = new Map<ClientIncarnation, Set<ActiveHold>>();
   /** When the clock of a life went on that had stood still. */
-  readonly #thawed = new Map<ProgramLife, number>();
+  readonly #clockResumedAt = new Map<ClientIncarnation, number>();
 
-  constructor(moment: () => Moment) {
+  constructor(moment: () => EventTime) {
     this.#moment = moment;
   }
 
-  moment(): Moment {
+  moment(): EventTime {
     return this.#moment();
   }
 
   /** A program was let in just now. */
-  granted(life: ProgramLife, hold: Held, manner: Manner): Holding {
+  granted(incarnation: ClientIncarnation, hold: Held, mode: HoldMode): Holding {
     const moment = this.#moment();
-    const thawed = this.#thawed.get(life) ?? Number.NEGATIVE_INFINITY;
+    const clockResumedAt = this.#clockResumedAt.get(incarnation) ?? Number.NEGATIVE_INFINITY;
     const holding: Holding = {
-      ...manner,
-      program: life.name,
+      ...mode,
+      program: incarnation.name,
       key: hold.key,
       fence: Number(hold.fence),
       granted: moment,
       heldWhenGranted: hold.held,
       ended: hold.held ? null : moment,
       // What it learned then may have been on its way while its clock stood still.
-      clockStopped: moment.at - thawed < OLD_NEWS_MS,
+      clockStopped: moment.at - clockResumedAt < MAX_MESSAGE_AGE_MS,
     };
     this.holdings.push(holding);
     if (!hold.held) return holding;
-    const open: Open = { holding, hold, believesUntil: null };
-    const ofLife = this.#open.get(life) ?? new Set();
-    this.#open.set(life, ofLife);
-    ofLife.add(open);
-    hold.signal.addEventListener("abort", () => this.#ended(life, open), { once: true });
+    const active: ActiveHold = { holding, hold, believesUntil: null };
+    const holds = this.#activeHolds.get(incarnation) ?? new Set();
+    this.#activeHolds.set(incarnation, holds);
+    holds.add(active);
+    hold.signal.addEventListener("abort", () => this.#ended(incarnation, active), { once: true });
     return holding;
   }
 
   /** A program gives up what it holds, before it says so to anybody. */
-  givenUp(life: ProgramLife, holding: Holding): void {
-    for (const open of this.#open.get(life) ?? []) if (open.holding === holding) this.#ended(life, open);
+  released(incarnation: ClientIncarnation, holding: Holding): void {
+    for (const active of this.#activeHolds.get(incarnation) ?? [])
+      if (active.holding === holding) this.#ended(incarnation, active);
   }
 
   /** A process falls asleep: it does nothing more, and will compare its clock before it does anything again. */
-  asleep(life: ProgramLife, now: number, clockStops: boolean): void {
-    for (const open of this.#open.get(life) ?? []) {
-      const { session } = open.hold;
-      if (clockStops) open.holding.clockStopped = true;
-      else if (session === undefined) open.believesUntil = now;
-      else open.believesUntil = now + (session.heldUntil - session.store.clock.now()) / life.machine.rate;
+  paused(incarnation: ClientIncarnation, now: number, clockStops: boolean): void {
+    for (const active of this.#activeHolds.get(incarnation) ?? []) {
+      const { session } = active.hold;
+      if (clockStops) active.holding.clockStopped = true;
+      else if (session === undefined) active.believesUntil = now;
+      else active.believesUntil = now + (session.heldUntil - session.store.clock.now()) / incarnation.machine.rate;
     }
   }
 
   /** It goes on, and has not heard yet of what happened meanwhile. */
-  awake(life: ProgramLife, now: number, clockStopped: boolean): void {
-    if (clockStopped) this.#thawed.set(life, now);
-    for (const open of this.#open.get(life) ?? []) {
-      if (open.believesUntil === null) continue;
-      if (now < open.believesUntil) open.believesUntil = null;
-      else if (open.hold.session === undefined) life.process.enter(() => this.#look(open));
+  resumed(incarnation: ClientIncarnation, now: number, clockStopped: boolean): void {
+    if (clockStopped) this.#clockResumedAt.set(incarnation, now);
+    for (const active of this.#activeHolds.get(incarnation) ?? []) {
+      if (active.believesUntil === null) continue;
+      if (now < active.believesUntil) active.believesUntil = null;
+      else if (active.hold.session === undefined) incarnation.process.enter(() => this.#recheck(active));
     }
   }
 
   /** A process died: it does nothing more. */
-  died(life: ProgramLife): void {
-    for (const open of this.#open.get(life) ?? []) this.#ended(life, open);
+  died(incarnation: ClientIncarnation): void {
+    for (const active of this.#activeHolds.get(incarnation) ?? []) this.#ended(incarnation, active);
   }
 
   /** A program looks whether it holds something still. */
-  #look(open: Open): void {
-    if (open.hold.held) open.believesUntil = null;
+  #recheck(active: ActiveHold): void {
+    if (active.hold.held) active.believesUntil = null;
   }
 
-  #ended(life: ProgramLife, open: Open): void {
-    this.#open.get(life)?.delete(open);
+  #ended(incarnation: ClientIncarnation, active: ActiveHold): void {
+    this.#activeHolds.get(incarnation)?.delete(active);
     const now = this.#moment();
-    const { believesUntil, holding } = open;
+    const { believesUntil, holding } = active;
     holding.ended ??= believesUntil === null || believesUntil > now.at ? now : { ...now, at: believesUntil };
   }
 }

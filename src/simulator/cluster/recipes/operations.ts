@@ -1,11 +1,11 @@
 /** What programs do, by the names that plans have for it. */
-import type { UseName } from "../plan/recipe-plan.ts";
-import { goOnWithSagas, useSagas } from "../transactions/saga-operations.ts";
-import { lookAfterPlaces, useTransfers } from "../transactions/transfer-operations.ts";
-import { consume, useLines, useQueue } from "../work/queue-operations.ts";
+import type { OperationName } from "../plan/recipe-plan.ts";
+import { resumeSagas, useSagas } from "../transactions/saga-operations.ts";
+import { registerParticipants, useTransfers } from "../transactions/transfer-operations.ts";
+import { consume, useMessageGroups, useQueue } from "../work/queue-operations.ts";
 import { runSchedules, useSchedules, workOnTicks } from "../work/schedule-operations.ts";
 import { useTasks, workOnTasks } from "../work/task-operations.ts";
-import type { Role, Use } from "./client-context.ts";
+import type { BackgroundJob, Operation } from "./client-context.ts";
 import {
   useAtomicValue,
   useBarrier,
@@ -26,7 +26,7 @@ import {
 } from "./lock-operations.ts";
 
 /** Again and again. */
-export const uses: { readonly [name in UseName]: Use } = {
+export const operations: { readonly [name in OperationName]: Operation } = {
   mutex: useMutex,
   "multi-lock": useMultiLock,
   "read-write lock": useReadWriteLock,
@@ -41,7 +41,7 @@ export const uses: { readonly [name in UseName]: Use } = {
   latch: useLatch,
   ids: useIds,
   queue: useQueue,
-  lines: useLines,
+  lines: useMessageGroups,
   tasks: useTasks,
   schedules: useSchedules,
   transfers: useTransfers,
@@ -49,12 +49,12 @@ export const uses: { readonly [name in UseName]: Use } = {
 };
 
 /** Beside, all their lives. */
-export const roles: { readonly [name in UseName]?: readonly Role[] } = {
+export const backgroundJobs: { readonly [name in OperationName]?: readonly BackgroundJob[] } = {
   election: [observeElection],
   queue: [consume("mail")],
   lines: [consume("lines")],
   tasks: [workOnTasks],
   schedules: [runSchedules, workOnTicks],
-  transfers: [lookAfterPlaces],
-  sagas: [goOnWithSagas],
+  transfers: [registerParticipants],
+  sagas: [resumeSagas],
 };

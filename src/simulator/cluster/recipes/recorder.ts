@@ -1,17 +1,26 @@
 /** Writes down what programs see, in the sequence of all that happens. */
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import type { ProgramLife } from "../client-processes/client-process.ts";
-import type { Change, DrawnId, Fate, FencedWrite, Holding, PassedWait, RecipeHistory, SeenLeader } from "./history.ts";
+import type { ClientIncarnation } from "../client-processes/client-process.ts";
+import type {
+  Change,
+  FencedWrite,
+  GeneratedId,
+  Holding,
+  PassedWait,
+  RecipeHistory,
+  SeenLeader,
+  WriteOutcome,
+} from "./history.ts";
 import { HoldingRecorder } from "./holdings.ts";
 
 export class RecipeRecorder extends HoldingRecorder implements RecipeHistory {
   readonly writes: FencedWrite[] = [];
   readonly changes: Change[] = [];
-  readonly ids: DrawnId[] = [];
+  readonly ids: GeneratedId[] = [];
   readonly waits: PassedWait[] = [];
   readonly leaders: SeenLeader[] = [];
   readonly #highestFences = new Map<string, number>();
-  readonly #tokens = new Map<ByteString, number>();
+  readonly #nextSequence = new Map<ByteString, number>();
 
   /** A write reaches a resource that compares fences. */
   wrote(holding: Holding, prompt: boolean): void {
@@ -23,25 +32,25 @@ export class RecipeRecorder extends HoldingRecorder implements RecipeHistory {
   }
 
   /** A change of a key begins. */
-  change(life: ProgramLife, key: ByteString): Change {
-    const token = this.#tokens.get(key) ?? 0;
-    this.#tokens.set(key, token + 1);
-    const begun: Change = {
-      program: life.name,
+  change(incarnation: ClientIncarnation, key: ByteString): Change {
+    const sequence = this.#nextSequence.get(key) ?? 0;
+    this.#nextSequence.set(key, sequence + 1);
+    const change: Change = {
+      program: incarnation.name,
       key,
-      token,
+      sequence,
       invoked: this.moment(),
       returned: null,
-      fate: "under way",
-      told: null,
+      outcome: "under way",
+      reported: null,
     };
-    this.changes.push(begun);
-    return begun;
+    this.changes.push(change);
+    return change;
   }
 
-  changed(change: Change, fate: Fate, told: string | null = null): void {
+  changed(change: Change, outcome: WriteOutcome, reported: string | null = null): void {
     change.returned = this.moment();
-    change.fate = fate;
-    change.told = told;
+    change.outcome = outcome;
+    change.reported = reported;
   }
 }

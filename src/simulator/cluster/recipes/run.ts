@@ -5,29 +5,29 @@
 import { recipeCheckers } from "../checkers/recipes/index.ts";
 import { transactionCheckers } from "../checkers/transactions/index.ts";
 import { workCheckers } from "../checkers/work/index.ts";
-import { pendingReasons } from "../describe-stall.ts";
+import { describeStall } from "../describe-stall.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
 import { beginOutage, countOutcomes } from "../transactions/majority.ts";
 import { markHandoffs } from "../work/handoffs.ts";
 import type { World } from "../world/world.ts";
-import { ProgramNemesis } from "./client-nemesis.ts";
+import { ClientNemesis } from "./client-nemesis.ts";
 import { RecipeWorkload } from "./workload.ts";
 
 /** Within which everybody must have got on, beside some times to live: the dead hold for so long. */
 const BOUND_MS = 60_000;
-const BOUND_LIVES = 5;
-const LOOKS_EVERY_MS = 20;
+const BOUND_TTLS = 5;
+const POLL_INTERVAL_MS = 20;
 
-export class RecipeLife {
+export class RecipeRun {
   readonly workload: RecipeWorkload;
-  readonly nemesis: ProgramNemesis;
+  readonly nemesis: ClientNemesis;
   readonly #world: World;
 
   constructor(world: World, plan: RecipePlan) {
     this.#world = world;
     this.workload = new RecipeWorkload(world, plan);
-    this.nemesis = new ProgramNemesis(world, this.workload);
-    world.programHosts = this.workload.programs.map(({ machine }) => machine.host);
+    this.nemesis = new ClientNemesis(world, this.workload);
+    world.clientHosts = this.workload.clients.map(({ machine }) => machine.host);
   }
 
   start(): void {
@@ -39,25 +39,25 @@ export class RecipeLife {
   async loseCoordinators(): Promise<void> {
     this.nemesis.heal();
     const outage = beginOutage(this.#world, this.workload);
-    await this.#within("a connected majority finishes", () => outage.unfinished());
+    await this.#expectEventually("a connected majority finishes", () => outage.unfinished());
     outage.end();
   }
 
   /** The members are well again: now the programs are, too. */
-  async comeToRest(): Promise<void> {
+  async checkLiveness(): Promise<void> {
     const { workload } = this;
     this.nemesis.heal();
-    workload.calm = true;
+    workload.faultsEnded = true;
     this.#world.trace.note("world", "programs are left in peace from now on");
-    await this.#within("every program gets its turn", () => workload.waiting());
+    await this.#expectEventually("every program gets its turn", () => workload.waiting());
     if (this.#world.violation !== null) return;
     workload.stop();
-    await this.#within("nothing is left behind", () => workload.leftBehind());
+    await this.#expectEventually("nothing is left behind", () => workload.leftBehind());
   }
 
-  judge(): void {
+  checkHistories(): void {
     const world = this.#world;
-    const { recorder, work, transactions, vaults } = this.workload;
+    const { recorder, work, transactions, databases } = this.workload;
     const { truth } = world.observer;
     for (const checker of recipeCheckers) {
       const violation = checker.check(recorder, truth);
@@ -69,25 +69,25 @@ export class RecipeLife {
     }
     countOutcomes(world, this.workload);
     if (this.workload.plan.work !== null) markHandoffs(truth, world.observer.marks);
-    const books = vaults.map(({ name, book }) => ({ name, entries: book.entries }));
+    const databaseHistories = databases.map(({ name, state }) => ({ name, entries: state.entries }));
     for (const checker of transactionCheckers) {
       const violation = checker.check(
-        { transfers: transactions.transfers, sagas: transactions.sagas, vaults: books },
+        { transfers: transactions.transfers, sagas: transactions.sagas, databases: databaseHistories },
         truth,
       );
       if (violation !== null) return world.violated(violation.property, violation.message);
     }
   }
 
-  async #within(property: string, open: () => string[]): Promise<void> {
+  async #expectEventually(property: string, pending: () => string[]): Promise<void> {
     const world = this.#world;
-    const boundMs = BOUND_MS + BOUND_LIVES * this.workload.plan.ttlMs;
+    const boundMs = BOUND_MS + BOUND_TTLS * this.workload.plan.ttlMs;
     const end = world.timeline.now + boundMs;
     while (world.timeline.now < end) {
-      await world.timeline.run(LOOKS_EVERY_MS, () => world.violation !== null);
-      if (world.violation !== null || open().length === 0) return;
+      await world.timeline.run(POLL_INTERVAL_MS, () => world.violation !== null);
+      if (world.violation !== null || pending().length === 0) return;
     }
-    const lines = [`not within ${boundMs} ms of virtual time`, ...open(), ...pendingReasons(world)];
+    const lines = [`not within ${boundMs} ms of virtual time`, ...pending(), ...describeStall(world)];
     world.violated(property, lines.join("\n"));
   }
 }

@@ -2,9 +2,9 @@
  * What programs saw that change several places together: what each transaction read and was to write, and what they were
  * told of its end. What really became of it says each place: the cluster's one history, and the books of the vaults.
  */
-import type { Moment, Truth, Violation } from "../history.ts";
+import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
 import type { SagaHistory } from "./saga-history.ts";
-import type { Balance, VaultEntry } from "./sim-database-state.ts";
+import type { Balance, DatabaseEntry } from "./sim-database-state.ts";
 
 /** By which the participants that are stores are known: the coordinator's own, and the other one. */
 export const STORE = "kv";
@@ -14,14 +14,14 @@ export const ACCOUNTS = "account/";
 
 /** One version of an account that a transaction read. */
 export interface AccountRead {
-  readonly place: string;
+  readonly participant: string;
   readonly account: string;
   /** Who had written it; null: nobody. */
   readonly by: string | null;
 }
 
 export interface AccountWrite {
-  readonly place: string;
+  readonly participant: string;
   readonly account: string;
   readonly balance: Balance;
 }
@@ -32,20 +32,20 @@ export interface Transfer {
   readonly program: string;
   readonly reads: readonly AccountRead[];
   readonly writes: readonly AccountWrite[];
-  readonly began: Moment;
+  readonly began: EventTime;
   /** When its program was told how it ended; null: it was not. */
-  ended: Moment | null;
-  told: "nothing" | "committed" | "aborted" | "unknown";
+  ended: EventTime | null;
+  reported: "nothing" | "committed" | "aborted" | "unknown";
 }
 
-export interface VaultHistory {
+export interface DatabaseHistory {
   readonly name: string;
-  readonly entries: readonly VaultEntry[];
+  readonly entries: readonly DatabaseEntry[];
 }
 
 export interface TransactionHistory {
   readonly transfers: readonly Transfer[];
-  readonly vaults: readonly VaultHistory[];
+  readonly databases: readonly DatabaseHistory[];
   readonly sagas: SagaHistory;
 }
 
@@ -53,5 +53,5 @@ export interface TransactionChecker {
   readonly name: string;
   /** Where the property is defined. */
   readonly source: string;
-  check(history: TransactionHistory, truth: Truth): Violation | null;
+  check(history: TransactionHistory, truth: ReferenceHistory): Violation | null;
 }

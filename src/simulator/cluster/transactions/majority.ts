@@ -15,7 +15,7 @@ export interface Outage {
 /** Crashes the cluster, all coordinators and a minority of the vaults. Only the programs restart, to run recovery. */
 export function beginOutage(world: World, workload: RecipeWorkload): Outage {
   const random = new SeededRandom(world.plan.seed ^ 0x6d61_6a6f);
-  const up = [...workload.vaults];
+  const up = [...workload.databases];
   const down = Array.from({ length: random.below(Math.ceil(up.length / 2)) }).flatMap(() =>
     up.splice(random.below(up.length), 1),
   );
@@ -24,40 +24,40 @@ export function beginOutage(world: World, workload: RecipeWorkload): Outage {
     member.supervised = false;
     member.die(true);
   }
-  for (const vault of down) vault.end(true);
-  for (const program of workload.programs) {
+  for (const database of down) database.end(true);
+  for (const program of workload.clients) {
     workload.end(program, true);
     workload.begin(program);
   }
   const hasMajority = ({ reads }: Transfer): boolean => {
-    const participants = new Set(reads.map(({ place }) => place));
+    const participants = new Set(reads.map(({ participant }) => participant));
     return 2 * up.filter(({ name }) => participants.has(name)).length > participants.size;
   };
   const due = workload.transactions.transfers.filter((one) => isThreePhase(one.name) && hasMajority(one));
   for (const { name } of due) {
-    if (up.some(({ book }) => book.prepared.includes(name)))
+    if (up.some(({ state }) => state.prepared.includes(name)))
       world.observer.marks.hit("3PC left to a majority with the cluster down");
   }
   return {
     unfinished: () =>
-      up.flatMap((vault) => {
-        if (!vault.isOpen) return [`${vault.name} is starting`];
-        const { prepared } = vault.book;
+      up.flatMap((database) => {
+        if (!database.isOpen) return [`${database.name} is starting`];
+        const { prepared } = database.state;
         return due
           .filter(({ name }) => prepared.includes(name))
-          .map(({ name }) => `${name}, in doubt in ${vault.name}`);
+          .map(({ name }) => `${name}, in doubt in ${database.name}`);
       }),
     end: () => {
-      for (const vault of down) vault.start();
+      for (const database of down) database.start();
     },
   };
 }
 
 /** Counts three-phase transactions by outcome, and by whether another process than the coordinator finished a vault's branch. */
-export function countOutcomes(world: World, { transactions, vaults }: RecipeWorkload): void {
+export function countOutcomes(world: World, { transactions, databases }: RecipeWorkload): void {
   const endings = Map.groupBy(
-    vaults.flatMap(({ book }) =>
-      book.entries.flatMap((entry) => (entry.is === "committed" || entry.is === "aborted" ? [entry] : [])),
+    databases.flatMap(({ state }) =>
+      state.entries.flatMap((entry) => (entry.is === "committed" || entry.is === "aborted" ? [entry] : [])),
     ),
     ({ name }) => name,
   );

@@ -8,11 +8,11 @@ import type { GlobalTransaction } from "../../../client/transactions/global-tran
 import { storeParticipant } from "../../../client/transactions/store/store-participant.ts";
 import type { TransactionKvOptions } from "../../../client/transactions/store/transaction-kv.ts";
 import { ThreePhaseRecovery } from "../../../client/transactions/three-phase/recovery.ts";
-import type { User } from "../recipes/client-context.ts";
+import type { ClientContext } from "../recipes/client-context.ts";
 import { ACCOUNTS, OTHER_STORE, STORE } from "./history.ts";
-import { AnnexStore } from "./prefixed-store.ts";
-import type { Vault } from "./sim-database.ts";
-import { type VaultCallFaults, VaultParticipant } from "./sim-database-client.ts";
+import { PrefixedStore } from "./prefixed-store.ts";
+import type { SimDatabase } from "./sim-database.ts";
+import { type DatabaseCallFaults, SimDatabaseClient } from "./sim-database-client.ts";
 import type { Balance } from "./sim-database-state.ts";
 
 /** Accounts of one place, as a transaction has them. */
@@ -23,37 +23,39 @@ export interface Accounts {
 }
 
 /** A call to a vault that comes again does so within this time. */
-const AGAIN_MS = 3_000;
+const MAX_DUPLICATE_DELAY_MS = 3_000;
 const RECORD_DELAY_MS = 60;
 
-export class Places {
+export class Participants {
   readonly names: readonly string[];
   readonly #stores: ReadonlyMap<string, Kv<Balance, Balance>>;
-  readonly #vaults: ReadonlyMap<string, VaultParticipant>;
+  readonly #databases: ReadonlyMap<string, SimDatabaseClient>;
 
-  constructor(user: User) {
-    const { life, quorate, stage } = user;
-    const { annexMs = 0, takeoverMs = 0, threePhase } = stage.plan.transactions ?? {};
-    const annex = Kv.on(new AnnexStore(quorate.store, () => user.sleep(annexMs)));
+  constructor(ctx: ClientContext) {
+    const { incarnation, quorate, shared } = ctx;
+    const { annexMs = 0, takeoverMs = 0, threePhase } = shared.plan.transactions ?? {};
+    const prefixedStore = Kv.on(new PrefixedStore(quorate.store, () => ctx.sleep(annexMs)));
     this.#stores = new Map([
       [STORE, quorate.kv.namespace(ACCOUNTS).of(json<Balance>())],
-      [OTHER_STORE, annex.namespace(ACCOUNTS).of(json<Balance>())],
+      [OTHER_STORE, prefixedStore.namespace(ACCOUNTS).of(json<Balance>())],
     ]);
-    const vaults = stage.vaults.map((vault) => new VaultParticipant(vault.name, life, faultsOf(user, vault)));
-    this.#vaults = new Map(vaults.map((vault) => [vault.name, vault]));
-    this.names = [...this.#stores.keys(), ...this.#vaults.keys()];
-    quorate.transactions.use(storeParticipant(OTHER_STORE, annex), ...vaults);
+    const databases = shared.databases.map(
+      (database) => new SimDatabaseClient(database.name, incarnation, faultsOf(ctx, database)),
+    );
+    this.#databases = new Map(databases.map((database) => [database.name, database]));
+    this.names = [...this.#stores.keys(), ...this.#databases.keys()];
+    quorate.transactions.use(storeParticipant(OTHER_STORE, prefixedStore), ...databases);
     if (threePhase === undefined) return;
     // It knows only the vaults, and competes with the recovery that is built into every client.
     const { recoveryMs: sweepMs, callTimeoutMs } = threePhase;
     const { clock, random } = quorate.store;
-    new ThreePhaseRecovery({ clock, random }, vaults, { sweepMs, takeoverMs, callTimeoutMs }).start();
+    new ThreePhaseRecovery({ clock, random }, databases, { sweepMs, takeoverMs, callTimeoutMs }).start();
   }
 
-  of(tx: GlobalTransaction, place: string, options: TransactionKvOptions): Accounts {
-    const vault = this.#vaults.get(place);
-    if (vault !== undefined) return tx.on(vault);
-    const kv = tx.on(this.#stores.get(place) as Kv<Balance, Balance>, options);
+  of(tx: GlobalTransaction, participant: string, options: TransactionKvOptions): Accounts {
+    const database = this.#databases.get(participant);
+    if (database !== undefined) return tx.on(database);
+    const kv = tx.on(this.#stores.get(participant) as Kv<Balance, Balance>, options);
     return {
       get: async (accounts) => {
         const [account = ""] = accounts;
@@ -65,18 +67,18 @@ export class Places {
   }
 }
 
-function faultsOf(user: User, vault: Vault): VaultCallFaults {
-  const { random, stage } = user;
-  const { lost = 0, repeated = 0 } = stage.plan.transactions ?? {};
+function faultsOf(ctx: ClientContext, database: SimDatabase): DatabaseCallFaults {
+  const { random, shared } = ctx;
+  const { lost = 0, repeated = 0 } = shared.plan.transactions ?? {};
   return {
-    loses: () => !stage.calm && random.chance(lost / 2),
+    shouldDrop: () => !shared.faultsEnded && random.chance(lost / 2),
     beforeRecordUpdate: async () => {
-      if (!stage.calm && random.chance(0.5)) await user.sleep(RECORD_DELAY_MS);
-      for (const listener of stage.recordListeners) listener();
+      if (!shared.faultsEnded && random.chance(0.5)) await ctx.sleep(RECORD_DELAY_MS);
+      for (const listener of shared.recordListeners) listener();
     },
     sent: (request) => {
-      if (stage.calm || !random.chance(repeated)) return;
-      stage.later(random.between(0, AGAIN_MS), () => vault.hear(request));
+      if (shared.faultsEnded || !random.chance(repeated)) return;
+      shared.later(random.between(0, MAX_DUPLICATE_DELAY_MS), () => database.redeliver(request));
     },
   };
 }

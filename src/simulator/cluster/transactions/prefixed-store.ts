@@ -36,42 +36,42 @@ import type {
 } from "../../../shared/wire/kv.ts";
 
 /** Where its keys are in the cluster. */
-export const ANNEX: ByteString = "annex/";
+export const STORE_PREFIX: ByteString = "annex/";
 
-export class AnnexStore implements Store {
+export class PrefixedStore implements Store {
   readonly clock: Clock;
   readonly random: Random;
   readonly #store: Store;
-  readonly #way: () => Promise<void>;
+  readonly #delay: () => Promise<void>;
 
   /** @param way what a call takes longer than one to the cluster: so that two calls may come in either order */
-  constructor(store: Store, way: () => Promise<void>) {
+  constructor(store: Store, delay: () => Promise<void>) {
     this.#store = store;
-    this.#way = way;
+    this.#delay = delay;
     this.clock = store.clock;
     this.random = store.random;
   }
 
   async range(request: RangeRequest, options?: ReadOptions): Promise<Reply<RangeResult>> {
-    await this.#way();
-    const result = await this.#store.range(placed(request), options);
-    return { ...result, kvs: result.kvs.map(seen) };
+    await this.#delay();
+    const result = await this.#store.range(addPrefix(request), options);
+    return { ...result, kvs: result.kvs.map(stripPrefix) };
   }
 
   async put(request: PutRequest, options?: CallOptions): Promise<Reply<PutResult>> {
-    const result = await this.#store.put({ ...request, key: ANNEX + request.key }, options);
-    return { ...result, prevKv: result.prevKv === null ? null : seen(result.prevKv) };
+    const result = await this.#store.put({ ...request, key: STORE_PREFIX + request.key }, options);
+    return { ...result, prevKv: result.prevKv === null ? null : stripPrefix(result.prevKv) };
   }
 
   async deleteRange(request: DeleteRangeRequest, options?: CallOptions): Promise<Reply<DeleteRangeResult>> {
-    const result = await this.#store.deleteRange(placed(request), options);
-    return { ...result, prevKvs: result.prevKvs.map(seen) };
+    const result = await this.#store.deleteRange(addPrefix(request), options);
+    return { ...result, prevKvs: result.prevKvs.map(stripPrefix) };
   }
 
   async txn(request: TxnRequest, options?: ReadOptions): Promise<Reply<TxnResult>> {
-    await this.#way();
-    const result = await this.#store.txn(placedTxn(request), options);
-    return { ...result, responses: result.responses.map(seenResponse) };
+    await this.#delay();
+    const result = await this.#store.txn(addPrefixToTxn(request), options);
+    return { ...result, responses: result.responses.map(stripPrefixFromResponse) };
   }
 
   compact(revision: number, options?: CallOptions): Promise<ResponseHeader> {
@@ -92,13 +92,13 @@ export class AnnexStore implements Store {
 
   async leaseState(id: LeaseId, withKeys: boolean, options?: CallOptions): Promise<LeaseState> {
     const state = await this.#store.leaseState(id, withKeys, options);
-    const keys = state.keys.filter((key) => key.startsWith(ANNEX)).map((key) => key.slice(ANNEX.length));
+    const keys = state.keys.filter((key) => key.startsWith(STORE_PREFIX)).map((key) => key.slice(STORE_PREFIX.length));
     return { ...state, keys };
   }
 
   watch(request: WatchRequest, options?: Pick<CallOptions, "signal">): Watch {
-    const watch = this.#store.watch(placed(request), options);
-    return { ready: watch.ready, [Symbol.asyncIterator]: () => seenBatches(watch) };
+    const watch = this.#store.watch(addPrefix(request), options);
+    return { ready: watch.ready, [Symbol.asyncIterator]: () => stripPrefixFromBatches(watch) };
   }
 
   get state(): StoreState {
@@ -116,53 +116,60 @@ export class AnnexStore implements Store {
 }
 
 /** A key or a range of this store, where it is in the cluster. */
-function placed<T extends { readonly key: ByteString; readonly rangeEnd: ByteString }>(range: T): T {
+function addPrefix<T extends { readonly key: ByteString; readonly rangeEnd: ByteString }>(range: T): T {
   const { key, rangeEnd } = range;
-  const end = rangeEnd === "" ? "" : rangeEnd === NO_END ? prefixEnd(ANNEX) : ANNEX + rangeEnd;
-  return { ...range, key: ANNEX + key, rangeEnd: end };
+  const end = rangeEnd === "" ? "" : rangeEnd === NO_END ? prefixEnd(STORE_PREFIX) : STORE_PREFIX + rangeEnd;
+  return { ...range, key: STORE_PREFIX + key, rangeEnd: end };
 }
 
-function placedTxn({ compare, success, failure }: TxnRequest): TxnRequest {
-  return { compare: compare.map(placed), success: success.map(placedOp), failure: failure.map(placedOp) };
+function addPrefixToTxn({ compare, success, failure }: TxnRequest): TxnRequest {
+  return { compare: compare.map(addPrefix), success: success.map(addPrefixToOp), failure: failure.map(addPrefixToOp) };
 }
 
-function placedOp(op: RequestOp): RequestOp {
+function addPrefixToOp(op: RequestOp): RequestOp {
   switch (op.type) {
     case "range":
-      return { ...op, request: placed(op.request) };
+      return { ...op, request: addPrefix(op.request) };
     case "put":
-      return { ...op, request: { ...op.request, key: ANNEX + op.request.key } };
+      return { ...op, request: { ...op.request, key: STORE_PREFIX + op.request.key } };
     case "deleteRange":
-      return { ...op, request: placed(op.request) };
+      return { ...op, request: addPrefix(op.request) };
     case "txn":
-      return { ...op, request: placedTxn(op.request) };
+      return { ...op, request: addPrefixToTxn(op.request) };
     case "empty":
       return op;
   }
 }
 
-function seen(kv: KeyValue): KeyValue {
-  return { ...kv, key: kv.key.slice(ANNEX.length) };
+function stripPrefix(kv: KeyValue): KeyValue {
+  return { ...kv, key: kv.key.slice(STORE_PREFIX.length) };
 }
 
-function seenResponse(response: ResponseOp): ResponseOp {
+function stripPrefixFromResponse(response: ResponseOp): ResponseOp {
   switch (response.type) {
     case "range":
-      return { ...response, result: { ...response.result, kvs: response.result.kvs.map(seen) } };
+      return { ...response, result: { ...response.result, kvs: response.result.kvs.map(stripPrefix) } };
     case "put": {
       const { prevKv } = response.result;
-      return { ...response, result: { prevKv: prevKv === null ? null : seen(prevKv) } };
+      return { ...response, result: { prevKv: prevKv === null ? null : stripPrefix(prevKv) } };
     }
     case "deleteRange":
-      return { ...response, result: { ...response.result, prevKvs: response.result.prevKvs.map(seen) } };
+      return { ...response, result: { ...response.result, prevKvs: response.result.prevKvs.map(stripPrefix) } };
     case "txn":
-      return { ...response, result: { ...response.result, responses: response.result.responses.map(seenResponse) } };
+      return {
+        ...response,
+        result: { ...response.result, responses: response.result.responses.map(stripPrefixFromResponse) },
+      };
   }
 }
 
-async function* seenBatches(watch: Watch): AsyncGenerator<WatchBatch> {
+async function* stripPrefixFromBatches(watch: Watch): AsyncGenerator<WatchBatch> {
   for await (const { revision, events } of watch) {
-    const own = events.map(({ type, kv, prevKv }) => ({ type, kv: seen(kv), prevKv: prevKv && seen(prevKv) }));
+    const own = events.map(({ type, kv, prevKv }) => ({
+      type,
+      kv: stripPrefix(kv),
+      prevKv: prevKv && stripPrefix(prevKv),
+    }));
     yield { revision, events: own };
   }
 }

@@ -1,7 +1,7 @@
 /** Writes down what programs see of transactions, in the sequence of all that happens. */
 
-import type { ProgramLife } from "../client-processes/client-process.ts";
-import type { Moment } from "../history.ts";
+import type { ClientIncarnation } from "../client-processes/client-process.ts";
+import type { EventTime } from "../history.ts";
 import type { AccountRead, AccountWrite, Transfer } from "./history.ts";
 import { SagaRecorder } from "./saga-history.ts";
 
@@ -14,29 +14,29 @@ export interface OpenTransfer extends Transfer {
 export class TransactionRecorder {
   readonly transfers: OpenTransfer[] = [];
   readonly sagas: SagaRecorder;
-  readonly #moment: () => Moment;
+  readonly #moment: () => EventTime;
 
-  constructor(moment: () => Moment) {
+  constructor(moment: () => EventTime) {
     this.#moment = moment;
     this.sagas = new SagaRecorder(moment);
   }
 
-  begin(life: ProgramLife, name: string): OpenTransfer {
+  begin(incarnation: ClientIncarnation, name: string): OpenTransfer {
     const transfer: OpenTransfer = {
       name,
-      program: life.name,
+      program: incarnation.name,
       reads: [],
       writes: [],
       began: this.#moment(),
       ended: null,
-      told: "nothing",
+      reported: "nothing",
     };
     this.transfers.push(transfer);
     return transfer;
   }
 
-  told(transfer: Transfer, what: Transfer["told"]): void {
-    transfer.told = what;
+  reported(transfer: Transfer, outcome: Transfer["reported"]): void {
+    transfer.reported = outcome;
     transfer.ended = this.#moment();
   }
 }

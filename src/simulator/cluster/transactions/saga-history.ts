@@ -1,8 +1,8 @@
 /** What programs saw of sagas. What their steps have done is in the cluster's history, below `SERVED`. */
 
-import type { ProgramLife } from "../client-processes/client-process.ts";
-import type { Moment } from "../history.ts";
-import type { Fate } from "../recipes/history.ts";
+import type { ClientIncarnation } from "../client-processes/client-process.ts";
+import type { EventTime } from "../history.ts";
+import type { WriteOutcome } from "../recipes/history.ts";
 
 export const SAGA_TYPE = "order";
 /** A service was called, and did it: `served/<saga>/<step>/<run or compensate>`. */
@@ -16,10 +16,10 @@ export const STAGES: readonly (readonly SagaStep[])[] = [["hold"], ["pay", "pack
 export interface StartedSaga {
   readonly id: string;
   readonly program: string;
-  fate: Fate;
+  outcome: WriteOutcome;
   /** It was told that it is going to be undone. */
   cancelled: boolean;
-  told: "nothing" | "done" | "compensated";
+  reported: "nothing" | "done" | "compensated";
 }
 
 /** A step or a compensation was called. */
@@ -28,7 +28,7 @@ export interface SagaCall {
   readonly step: SagaStep;
   readonly kind: "run" | "compensate";
   readonly program: string;
-  readonly at: Moment;
+  readonly at: EventTime;
 }
 
 export interface SagaHistory {
@@ -39,19 +39,19 @@ export interface SagaHistory {
 export class SagaRecorder implements SagaHistory {
   readonly started: StartedSaga[] = [];
   readonly calls: SagaCall[] = [];
-  readonly #moment: () => Moment;
+  readonly #moment: () => EventTime;
 
-  constructor(moment: () => Moment) {
+  constructor(moment: () => EventTime) {
     this.#moment = moment;
   }
 
-  start({ name: program }: ProgramLife, id: string): StartedSaga {
-    const started: StartedSaga = { id, program, fate: "under way", cancelled: false, told: "nothing" };
+  start({ name: program }: ClientIncarnation, id: string): StartedSaga {
+    const started: StartedSaga = { id, program, outcome: "under way", cancelled: false, reported: "nothing" };
     this.started.push(started);
     return started;
   }
 
-  called({ name: program }: ProgramLife, what: Pick<SagaCall, "id" | "step" | "kind">): void {
-    this.calls.push({ ...what, program, at: this.#moment() });
+  called({ name: program }: ClientIncarnation, call: Pick<SagaCall, "id" | "step" | "kind">): void {
+    this.calls.push({ ...call, program, at: this.#moment() });
   }
 }

@@ -11,8 +11,8 @@ import type { SagaDefinition } from "../../../client/transactions/saga/sagas.ts"
 import { storeBarrier } from "../../../client/transactions/tcc/store-barrier.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { pick } from "../plan/pick.ts";
-import type { Role, Use, User } from "../recipes/client-context.ts";
-import { fateOf } from "../recipes/write-outcome.ts";
+import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
+import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { SAGA_TYPE, type SagaStep, SERVED } from "./saga-history.ts";
 
 /** What a saga is started with. */
@@ -27,86 +27,86 @@ type Context = CompensationContext<unknown, unknown>;
 
 const SERVICE = "office";
 /** A call that comes again does so within this time. */
-const AGAIN_MS = 2_000;
+const MAX_DUPLICATE_DELAY_MS = 2_000;
 const RETRY = { baseMs: 20, maxMs: 1_000, attempts: Number.POSITIVE_INFINITY };
 const STEP_MS = 3_000;
 
-export const goOnWithSagas: Role = async (user) => void definitionOf(user);
+export const resumeSagas: BackgroundJob = async (ctx) => void definitionOf(ctx);
 
-export const useSagas: Use = async (user) => {
-  const { random, stage } = user;
-  const { sagas } = stage.transactions;
-  const id = String(stage.nextUse("saga"));
+export const useSagas: Operation = async (ctx) => {
+  const { random, shared } = ctx;
+  const { sagas } = shared.transactions;
+  const id = String(shared.nextNumber("saga"));
   const drawStep = (): SagaStep | null =>
     random.chance(0.3) ? pick(random, ["hold", "pay", "pack", "send"] as const) : null;
   const order: Order = { refuses: drawStep(), delays: drawStep() };
-  const started = sagas.start(user.life, id);
+  const started = sagas.start(ctx.incarnation, id);
   try {
-    const handle = await definitionOf(user).start(order, { id, ...user.patience() });
-    started.fate = "acknowledged";
+    const handle = await definitionOf(ctx).start(order, { id, ...ctx.callOptions() });
+    started.outcome = "acknowledged";
     if (random.chance(0.2)) {
-      await user.sleep(stage.plan.holdMs);
-      if (await handle.cancel(user.patience())) started.cancelled = true;
+      await ctx.sleep(shared.plan.holdMs);
+      if (await handle.cancel(ctx.callOptions())) started.cancelled = true;
     }
-    await handle.result(user.patience());
-    started.told = "done";
+    await handle.result(ctx.callOptions());
+    started.reported = "done";
   } catch (error) {
-    if (started.fate === "under way") started.fate = fateOf(error);
+    if (started.outcome === "under way") started.outcome = outcomeOfError(error);
     if (!hasCode(error, "SAGA_COMPENSATED")) throw error;
-    started.told = "compensated";
+    started.reported = "compensated";
   }
 };
 
-function definitionOf(user: User): SagaDefinition<Order, unknown> {
-  return user.kept("saga", () => user.quorate.sagas.define(SAGA_TYPE, planOf(user)));
+function definitionOf(ctx: ClientContext): SagaDefinition<Order, unknown> {
+  return ctx.cached("saga", () => ctx.quorate.sagas.define(SAGA_TYPE, planOf(ctx)));
 }
 
 /** One behind the other, two at once, and one that is not undone. */
-function planOf(user: User): SagaPlan<Order, unknown> {
+function planOf(ctx: ClientContext): SagaPlan<Order, unknown> {
   const step = (name: SagaStep) => ({
-    run: (order: Order, context: object) => serve(user, name, "run", context as Context, order),
+    run: (order: Order, context: object) => serve(ctx, name, "run", context as Context, order),
     retry: { ...RETRY, attempts: 3 },
     timeoutMs: STEP_MS,
   });
-  const undone = (name: SagaStep) => ({
+  const compensableStep = (name: SagaStep) => ({
     ...step(name),
-    compensate: (order: Order, context: object) => serve(user, name, "compensate", context as Context, order),
+    compensate: (order: Order, context: object) => serve(ctx, name, "compensate", context as Context, order),
     compensateRetry: RETRY,
   });
   return saga<Order>()
-    .step("hold", undone("hold"))
-    .parallel({ pay: undone("pay"), pack: undone("pack") })
-    .step("send", undone("send"))
+    .step("hold", compensableStep("hold"))
+    .parallel({ pay: compensableStep("pay"), pack: compensableStep("pack") })
+    .step("send", compensableStep("send"))
     .pivot()
     .step("tell", { ...step("tell"), retry: RETRY });
 }
 
 async function serve(
-  user: User,
+  ctx: ClientContext,
   step: SagaStep,
   kind: "run" | "compensate",
   { id, key, signal, fence }: Context,
   { refuses, delays }: Order,
 ): Promise<number> {
-  const { life, random, stage } = user;
-  const { holdMs, transactions } = stage.plan;
+  const { incarnation, random, shared } = ctx;
+  const { holdMs, transactions } = shared.plan;
   const { lost = 0, repeated = 0 } = transactions ?? {};
-  stage.transactions.sagas.called(life, { id, step, kind });
+  shared.transactions.sagas.called(incarnation, { id, step, kind });
   if (kind === "run" && refuses === step) throw refused(`there is no ${step}`);
-  await user.sleep(holdMs / 4);
-  const fails = (): boolean => !stage.calm && random.chance(lost / 2);
-  const barrier = user.kept("barrier", () => storeBarrier(user.quorate.kv, SERVICE));
+  await ctx.sleep(holdMs / 4);
+  const fails = (): boolean => !shared.faultsEnded && random.chance(lost / 2);
+  const barrier = ctx.cached("barrier", () => storeBarrier(ctx.quorate.kv, SERVICE));
   const call = async (options: CallOptions): Promise<void> => {
     await barrier.once(key, (tx) => tx.put(`${SERVED}${id}/${step}/${kind}`, String(fence)), options);
   };
   // The caller cannot cancel a request that is delayed in the network.
-  const comesLater = (): void => {
-    life.clock.after(random.between(0, AGAIN_MS), () => void call({}).catch(() => undefined));
+  const deliverLater = (): void => {
+    incarnation.clock.after(random.between(0, MAX_DUPLICATE_DELAY_MS), () => void call({}).catch(() => undefined));
   };
-  if (!stage.calm && random.chance(repeated)) comesLater();
-  const isDelayed = !stage.calm && kind === "run" && delays === step;
+  if (!shared.faultsEnded && random.chance(repeated)) deliverLater();
+  const isDelayed = !shared.faultsEnded && kind === "run" && delays === step;
   if (isDelayed || fails()) {
-    if (random.chance(0.5)) comesLater();
+    if (random.chance(0.5)) deliverLater();
     throw unavailable("did not come in time");
   }
   await call({ signal });
@@ -114,6 +114,6 @@ async function serve(
   return Number(fence);
 }
 
-function unavailable(what: string): QuorateError {
-  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, `the call ${what}`, { retryable: true });
+function unavailable(reason: string): QuorateError {
+  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, `the call ${reason}`, { retryable: true });
 }

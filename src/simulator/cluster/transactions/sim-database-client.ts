@@ -10,32 +10,32 @@ import type {
   TransactionRecords,
 } from "../../../client/transactions/participant.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import type { ProgramLife } from "../client-processes/client-process.ts";
+import type { ClientIncarnation } from "../client-processes/client-process.ts";
 import { networkDialler } from "../client-processes/network-channel.ts";
-import { VAULT_PORT } from "./sim-database.ts";
-import { type VaultAnswer, type VaultRequest, vaultMethod } from "./sim-database-protocol.ts";
-import type { Balance, Share } from "./sim-database-state.ts";
+import { DATABASE_PORT } from "./sim-database.ts";
+import { type DatabaseRequest, type DatabaseResponse, databaseMethod } from "./sim-database-protocol.ts";
+import type { Balance, ReadWriteSet } from "./sim-database-state.ts";
 
 /** What `tx.on(vault)` gives. */
-export interface VaultHandle {
+export interface SimDatabaseHandle {
   get(accounts: readonly string[]): Promise<ReadonlyMap<string, Balance>>;
   put(account: string, balance: Balance): Promise<void>;
 }
 
 /** What befalls its calls beside what befalls the network. */
-export interface VaultCallFaults {
+export interface DatabaseCallFaults {
   /** Whether the next request or response is lost. */
-  loses(): boolean;
+  shouldDrop(): boolean;
   /** A request has left: it may come again. */
   sent(request: Uint8Array): void;
   /** May delay the update, so that those of one protocol round do not all leave at once. */
   beforeRecordUpdate(): Promise<void>;
 }
 
-const CALL_MS = 2_000;
-const DIAL_MS = 1_000;
+const CALL_TIMEOUT_MS = 2_000;
+const DIAL_TIMEOUT_MS = 1_000;
 
-export class VaultParticipant implements Participant<VaultHandle> {
+export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
   readonly name: string;
   readonly records: TransactionRecords = {
     ready: async () => undefined,
@@ -47,25 +47,25 @@ export class VaultParticipant implements Participant<VaultHandle> {
     delete: async (names, call) => void (await this.#call({ do: "deleteRecords", names }, call)),
     list: async (call) => recordsOf(await this.#call({ do: "listRecords" }, call)),
   };
-  readonly #life: ProgramLife;
-  readonly #faults: VaultCallFaults;
+  readonly #incarnation: ClientIncarnation;
+  readonly #faults: DatabaseCallFaults;
   #channel: Promise<Channel> | null = null;
 
-  constructor(name: string, life: ProgramLife, faults: VaultCallFaults) {
+  constructor(name: string, incarnation: ClientIncarnation, faults: DatabaseCallFaults) {
     this.name = name;
-    this.#life = life;
+    this.#incarnation = incarnation;
     this.#faults = faults;
   }
 
-  async begin(name: string): Promise<Branch<VaultHandle>> {
+  async begin(name: string): Promise<Branch<SimDatabaseHandle>> {
     const reads = new Map<string, string | null>();
     const writes = new Map<string, Balance>();
-    const share = (): Share => ({ reads: [...reads], writes: [...writes] });
+    const share = (): ReadWriteSet => ({ reads: [...reads], writes: [...writes] });
     return {
       handle: {
         get: async (accounts) => {
-          const answer = await this.#call({ do: "read", accounts });
-          const found = new Map(answer.is === "balances" ? answer.balances : []);
+          const response = await this.#call({ do: "read", accounts });
+          const found = new Map(response.is === "balances" ? response.balances : []);
           for (const account of accounts) {
             const by = found.get(account)?.by ?? null;
             if (reads.has(account) && reads.get(account) !== by) throw conflict(`${account} was changed meanwhile`);
@@ -96,11 +96,11 @@ export class VaultParticipant implements Participant<VaultHandle> {
   }
 
   async commit(name: string, call: CallOptions): Promise<void> {
-    await this.#call({ do: "commit", name, by: this.#life.name }, call);
+    await this.#call({ do: "commit", name, by: this.#incarnation.name }, call);
   }
 
   async abort(name: string, call: CallOptions): Promise<void> {
-    await this.#call({ do: "abort", name, by: this.#life.name }, call);
+    await this.#call({ do: "abort", name, by: this.#incarnation.name }, call);
   }
 
   async status(name: string, call: CallOptions): Promise<BranchStatus> {
@@ -108,22 +108,25 @@ export class VaultParticipant implements Participant<VaultHandle> {
   }
 
   async inDoubt(call: CallOptions): Promise<readonly string[]> {
-    const answer = await this.#call({ do: "inDoubt" }, call);
-    return answer.is === "in doubt" ? answer.names : [];
+    const response = await this.#call({ do: "inDoubt" }, call);
+    return response.is === "in doubt" ? response.names : [];
   }
 
-  async #call(request: VaultRequest, { signal, timeoutMs = CALL_MS }: CallOptions = {}): Promise<VaultAnswer> {
+  async #call(
+    request: DatabaseRequest,
+    { signal, timeoutMs = CALL_TIMEOUT_MS }: CallOptions = {},
+  ): Promise<DatabaseResponse> {
     const channel = await this.#connected();
-    const call = { timeoutMs: Math.min(timeoutMs, CALL_MS), ...(signal === undefined ? {} : { signal }) };
+    const call = { timeoutMs: Math.min(timeoutMs, CALL_TIMEOUT_MS), ...(signal === undefined ? {} : { signal }) };
     // One without a promise is asked for once: who asks again can't tell what came of the first.
-    if (request.do !== "commitAlone") this.#faults.sent(vaultMethod.encode(request));
-    const answer = this.#faults.loses() ? null : await channel.call(vaultMethod, request, call);
-    if (answer === null || this.#faults.loses()) {
+    if (request.do !== "commitAlone") this.#faults.sent(databaseMethod.encode(request));
+    const response = this.#faults.shouldDrop() ? null : await channel.call(databaseMethod, request, call);
+    if (response === null || this.#faults.shouldDrop()) {
       const message = `${this.name} did not respond`;
       throw new CallFailure("UNAVAILABLE", GrpcStatus.unavailable, message, { mayHaveArrived: true });
     }
-    if (answer.is === "refused") throw conflict(`${this.name}: ${answer.why}`);
-    return answer;
+    if (response.is === "refused") throw conflict(`${this.name}: ${response.reason}`);
+    return response;
   }
 
   #connected(): Promise<Channel> {
@@ -135,11 +138,12 @@ export class VaultParticipant implements Participant<VaultHandle> {
     const forget = (): void => {
       this.#channel = null;
     };
-    const { network, clock, keepalive } = this.#life;
+    const { network, clock, keepalive } = this.#incarnation;
     try {
-      const channel = await networkDialler({ host: this.name, port: VAULT_PORT }, { network, clock, keepalive }).dial(
-        DIAL_MS,
-      );
+      const channel = await networkDialler(
+        { host: this.name, port: DATABASE_PORT },
+        { network, clock, keepalive },
+      ).dial(DIAL_TIMEOUT_MS);
       channel.onLost(forget);
       return channel;
     } catch (error) {
@@ -150,8 +154,8 @@ export class VaultParticipant implements Participant<VaultHandle> {
   }
 }
 
-function recordsOf(answer: VaultAnswer): ReadonlyMap<string, string> {
-  return new Map(answer.is === "records" ? answer.records : []);
+function recordsOf(response: DatabaseResponse): ReadonlyMap<string, string> {
+  return new Map(response.is === "records" ? response.records : []);
 }
 
 function conflict(message: string): QuorateError {

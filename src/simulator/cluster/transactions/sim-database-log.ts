@@ -4,13 +4,13 @@
  */
 import type { Disk, DiskFile } from "../../../environment.ts";
 import { checksum } from "../../../server/persistence/checksum.ts";
-import type { VaultEntry } from "./sim-database-state.ts";
+import type { DatabaseEntry } from "./sim-database-state.ts";
 
 const FILE = "journal";
 const CHECKSUM_DIGITS = 8;
 const NEWLINE = 10;
 
-export class VaultJournal {
+export class SimDatabaseLog {
   readonly #file: DiskFile;
   #end: number;
 
@@ -19,34 +19,36 @@ export class VaultJournal {
     this.#end = end;
   }
 
-  static async open(disk: Disk): Promise<{ readonly journal: VaultJournal; readonly entries: readonly VaultEntry[] }> {
+  static async open(
+    disk: Disk,
+  ): Promise<{ readonly journal: SimDatabaseLog; readonly entries: readonly DatabaseEntry[] }> {
     const file = await disk.open(FILE, "write");
     await disk.syncDirectory("");
     const bytes = new Uint8Array(await file.size());
     await file.read(bytes, 0);
-    const entries: VaultEntry[] = [];
+    const entries: DatabaseEntry[] = [];
     let end = 0;
     for (let at = bytes.indexOf(NEWLINE); at >= 0; at = bytes.indexOf(NEWLINE, end)) {
       const text = new TextDecoder().decode(bytes.subarray(end, at));
       const body = text.slice(CHECKSUM_DIGITS);
-      if (text.slice(0, CHECKSUM_DIGITS) !== digits(body, end)) break;
-      entries.push(JSON.parse(body) as VaultEntry);
+      if (text.slice(0, CHECKSUM_DIGITS) !== checksumHex(body, end)) break;
+      entries.push(JSON.parse(body) as DatabaseEntry);
       end = at + 1;
     }
     // A process that was killed had written it, and perhaps not synced: others are going to rely on it now.
     await file.sync();
-    return { journal: new VaultJournal(file, end), entries };
+    return { journal: new SimDatabaseLog(file, end), entries };
   }
 
   /** Resolves when it is durable. */
-  async append(entry: VaultEntry): Promise<void> {
+  async append(entry: DatabaseEntry): Promise<void> {
     const body = JSON.stringify(entry);
-    const line = new TextEncoder().encode(`${digits(body, this.#end)}${body}\n`);
+    const line = new TextEncoder().encode(`${checksumHex(body, this.#end)}${body}\n`);
     await this.#file.writeAndSync([line], this.#end);
     this.#end += line.length;
   }
 }
 
-function digits(body: string, place: number): string {
-  return checksum(new TextEncoder().encode(body), place).toString(16).padStart(CHECKSUM_DIGITS, "0");
+function checksumHex(body: string, offset: number): string {
+  return checksum(new TextEncoder().encode(body), offset).toString(16).padStart(CHECKSUM_DIGITS, "0");
 }

@@ -1,10 +1,10 @@
 /** What programs ask of a vault, and what it answers. */
 import type { Method } from "../../../shared/wire/methods.ts";
-import type { Balance, Share } from "./sim-database-state.ts";
+import type { Balance, ReadWriteSet } from "./sim-database-state.ts";
 
-export type VaultRequest =
+export type DatabaseRequest =
   | { readonly do: "read"; readonly accounts: readonly string[] }
-  | { readonly do: "prepare" | "commitAlone"; readonly name: string; readonly share: Share }
+  | { readonly do: "prepare" | "commitAlone"; readonly name: string; readonly share: ReadWriteSet }
   | { readonly do: "commit" | "abort"; readonly name: string; readonly by: string }
   | { readonly do: "readRecord"; readonly name: string }
   | { readonly do: "replaceRecord"; readonly name: string; readonly expected: string | null; readonly next: string }
@@ -12,26 +12,26 @@ export type VaultRequest =
   | { readonly do: "listRecords" }
   | { readonly do: "inDoubt" };
 
-export type VaultAnswer =
+export type DatabaseResponse =
   | { readonly is: "done" }
   | { readonly is: "record differs" }
   | { readonly is: "records"; readonly records: readonly (readonly [name: string, text: string])[] }
   | { readonly is: "balances"; readonly balances: readonly (readonly [account: string, balance: Balance])[] }
   | { readonly is: "in doubt"; readonly names: readonly string[] }
-  | { readonly is: "refused"; readonly why: string };
+  | { readonly is: "refused"; readonly reason: string };
 
 const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
-export const vaultMethod: Method<VaultRequest, VaultAnswer> = {
+export const databaseMethod: Method<DatabaseRequest, DatabaseResponse> = {
   path: "/vault",
   repeatable: false,
   encode,
-  decode: (bytes) => decode(bytes) as VaultAnswer,
+  decode: (bytes) => decode(bytes) as DatabaseResponse,
 };
 
-export const encodeAnswer: (answer: VaultAnswer) => Uint8Array = encode;
+export const encodeResponse: (response: DatabaseResponse) => Uint8Array = encode;
 
-export function decodeRequest(bytes: Uint8Array): VaultRequest {
-  return decode(bytes) as VaultRequest;
+export function decodeRequest(bytes: Uint8Array): DatabaseRequest {
+  return decode(bytes) as DatabaseRequest;
 }

@@ -10,27 +10,27 @@ export interface Balance {
 }
 
 /** What a transaction did in a vault. */
-export interface Share {
+export interface ReadWriteSet {
   /** Who wrote what was read; null: nobody had. */
   readonly reads: readonly (readonly [account: string, by: string | null])[];
   readonly writes: readonly (readonly [account: string, balance: Balance])[];
 }
 
-export type VaultEntry =
-  | { readonly is: "prepared"; readonly name: string; readonly share: Share }
+export type DatabaseEntry =
+  | { readonly is: "prepared"; readonly name: string; readonly share: ReadWriteSet }
   /** The end of a prepared branch. `by` is the process that requested it. */
   | { readonly is: "committed" | "aborted"; readonly name: string; readonly by?: string }
   /** A three-phase record was written, or deleted (null). */
   | { readonly is: "record"; readonly name: string; readonly text: string | null }
   /** Without a promise before. */
-  | { readonly is: "committed alone"; readonly name: string; readonly share: Share };
+  | { readonly is: "committed alone"; readonly name: string; readonly share: ReadWriteSet };
 
-export class VaultBook {
-  readonly entries: VaultEntry[] = [];
+export class SimDatabaseState {
+  readonly entries: DatabaseEntry[] = [];
   readonly records: Map<string, string> = new Map();
   readonly finished: Set<string> = new Set();
   readonly #balances = new Map<string, Balance>();
-  readonly #prepared = new Map<string, Share>();
+  readonly #prepared = new Map<string, ReadWriteSet>();
 
   /** In the order in which they were prepared. */
   get prepared(): readonly string[] {
@@ -46,7 +46,7 @@ export class VaultBook {
   }
 
   /** Why a share can't be promised; null: it can. */
-  objection({ reads, writes }: Share): string | null {
+  findConflict({ reads, writes }: ReadWriteSet): string | null {
     for (const [account, by] of reads) {
       if ((this.#balances.get(account)?.by ?? null) !== by) return `${account} was changed since it was read`;
     }
@@ -59,7 +59,7 @@ export class VaultBook {
     return null;
   }
 
-  add(entry: VaultEntry): void {
+  add(entry: DatabaseEntry): void {
     this.entries.push(entry);
     const { name } = entry;
     if (entry.is === "record") {

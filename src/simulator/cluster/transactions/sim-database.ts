@@ -9,19 +9,19 @@ import { isThreePhase } from "../../../client/transactions/names.ts";
 import type { Logger } from "../../../environment.ts";
 import type { VirtualMachine } from "../../virtual/machine.ts";
 import type { VirtualProcess } from "../../virtual/process.ts";
-import type { Desk, Handle, Listener } from "../world/call.ts";
+import type { CallEndpoint, Handle, Listener } from "../world/call.ts";
 import { serveCalls } from "../world/call-server.ts";
-import { VaultJournal } from "./sim-database-log.ts";
-import { decodeRequest, encodeAnswer, type VaultAnswer, type VaultRequest } from "./sim-database-protocol.ts";
-import { VaultBook, type VaultEntry } from "./sim-database-state.ts";
+import { SimDatabaseLog } from "./sim-database-log.ts";
+import { type DatabaseRequest, type DatabaseResponse, decodeRequest, encodeResponse } from "./sim-database-protocol.ts";
+import { type DatabaseEntry, SimDatabaseState } from "./sim-database-state.ts";
 
-export const VAULT_PORT = 7_000;
+export const DATABASE_PORT = 7_000;
 
-export class Vault {
+export class SimDatabase {
   readonly name: string;
   readonly machine: VirtualMachine;
   readonly #logger: Logger;
-  #life: VaultLife | null = null;
+  #incarnation: SimDatabaseIncarnation | null = null;
 
   constructor(machine: VirtualMachine, logger: Logger) {
     this.name = machine.name;
@@ -30,13 +30,13 @@ export class Vault {
   }
 
   /** What it knows; of a process that is gone, nothing. */
-  get book(): VaultBook {
-    return this.#life?.book ?? new VaultBook();
+  get state(): SimDatabaseState {
+    return this.#incarnation?.state ?? new SimDatabaseState();
   }
 
   /** Whether it is running and has read its journal. */
   get isOpen(): boolean {
-    return this.#life?.isOpen ?? false;
+    return this.#incarnation?.isOpen ?? false;
   }
 
   get process(): VirtualProcess | null {
@@ -45,92 +45,92 @@ export class Vault {
 
   start(): void {
     const { environment, process } = this.machine.boot(this.#logger);
-    const life = new VaultLife();
-    this.#life = life;
+    const incarnation = new SimDatabaseIncarnation();
+    this.#incarnation = incarnation;
     process.enter(() => {
-      void VaultJournal.open(environment.disk).then(async ({ journal, entries }) => {
-        life.open(journal, entries);
-        const address = { host: "0.0.0.0", port: VAULT_PORT };
-        await environment.network.listen(address, (connection) => serveCalls(connection, life));
+      void SimDatabaseLog.open(environment.disk).then(async ({ journal, entries }) => {
+        incarnation.open(journal, entries);
+        const address = { host: "0.0.0.0", port: DATABASE_PORT };
+        await environment.network.listen(address, (connection) => serveCalls(connection, incarnation));
       });
     });
   }
 
-  end(power: boolean): void {
-    this.#life = null;
-    if (power) this.machine.crash();
+  end(powerLoss: boolean): void {
+    this.#incarnation = null;
+    if (powerLoss) this.machine.crash();
     else this.machine.kill();
   }
 
   /** Something on the way has kept a request, and delivers it again. */
-  hear(request: Uint8Array): void {
-    const life = this.#life;
-    this.process?.enter(() => life?.take(request, () => undefined));
+  redeliver(request: Uint8Array): void {
+    const incarnation = this.#incarnation;
+    this.process?.enter(() => incarnation?.handle(request, () => undefined));
   }
 }
 
 /** One process: what is asked is done one after the other. */
-class VaultLife implements Desk {
-  readonly book: VaultBook = new VaultBook();
-  #journal: VaultJournal | null = null;
+class SimDatabaseIncarnation implements CallEndpoint {
+  readonly state: SimDatabaseState = new SimDatabaseState();
+  #journal: SimDatabaseLog | null = null;
   #last: Promise<void> = Promise.resolve();
 
   get isOpen(): boolean {
     return this.#journal !== null;
   }
 
-  open(journal: VaultJournal, entries: readonly VaultEntry[]): void {
-    for (const entry of entries) this.book.add(entry);
+  open(journal: SimDatabaseLog, entries: readonly DatabaseEntry[]): void {
+    for (const entry of entries) this.state.add(entry);
     this.#journal = journal;
   }
 
   call(_path: string, request: Uint8Array | null, listener: Listener): Handle | null {
-    if (request !== null) this.take(request, (answer) => listener.answer(encodeAnswer(answer)));
+    if (request !== null) this.handle(request, (response) => listener.response(encodeResponse(response)));
     return { send: () => undefined, read: () => undefined, cancel: () => undefined };
   }
 
-  take(request: Uint8Array, answer: (answer: VaultAnswer) => void): void {
+  handle(request: Uint8Array, respond: (response: DatabaseResponse) => void): void {
     const journal = this.#journal;
     if (journal === null) return;
-    this.#last = this.#last.then(async () => answer(await this.#carryOut(decodeRequest(request), journal)));
+    this.#last = this.#last.then(async () => respond(await this.#execute(decodeRequest(request), journal)));
   }
 
-  async #carryOut(request: VaultRequest, journal: VaultJournal): Promise<VaultAnswer> {
-    const { book } = this;
-    const write = async (entry: VaultEntry): Promise<VaultAnswer> => {
+  async #execute(request: DatabaseRequest, journal: SimDatabaseLog): Promise<DatabaseResponse> {
+    const { state } = this;
+    const write = async (entry: DatabaseEntry): Promise<DatabaseResponse> => {
       await journal.append(entry);
-      book.add(entry);
+      state.add(entry);
       return { is: "done" };
     };
     switch (request.do) {
       case "read":
-        return { is: "balances", balances: book.balancesOf(request.accounts) };
+        return { is: "balances", balances: state.balancesOf(request.accounts) };
       case "inDoubt":
-        return { is: "in doubt", names: book.prepared };
+        return { is: "in doubt", names: state.prepared };
       case "readRecord":
-        return { is: "records", records: [...book.records].filter(([name]) => name === request.name) };
+        return { is: "records", records: [...state.records].filter(([name]) => name === request.name) };
       case "listRecords":
-        return { is: "records", records: [...book.records] };
+        return { is: "records", records: [...state.records] };
       case "replaceRecord":
-        if ((book.records.get(request.name) ?? null) !== request.expected) return { is: "record differs" };
+        if ((state.records.get(request.name) ?? null) !== request.expected) return { is: "record differs" };
         return await write({ is: "record", name: request.name, text: request.next });
       case "deleteRecords":
-        for (const name of request.names) if (book.records.has(name)) await write({ is: "record", name, text: null });
+        for (const name of request.names) if (state.records.has(name)) await write({ is: "record", name, text: null });
         return { is: "done" };
       case "prepare":
       case "commitAlone": {
         const { name, share } = request;
-        if (book.prepared.includes(name)) return { is: "done" };
+        if (state.prepared.includes(name)) return { is: "done" };
         // Three-phase commit requires this of its participants. Two-phase commit must cope without it.
-        if (isThreePhase(name) && book.finished.has(name)) return { is: "refused", why: `${name} has finished` };
-        const why = book.objection(share);
-        if (why !== null) return { is: "refused", why };
+        if (isThreePhase(name) && state.finished.has(name)) return { is: "refused", reason: `${name} has finished` };
+        const reason = state.findConflict(share);
+        if (reason !== null) return { is: "refused", reason };
         return await write({ is: request.do === "prepare" ? "prepared" : "committed alone", name, share });
       }
       case "commit":
       case "abort": {
         const { name, by } = request;
-        if (!book.prepared.includes(name)) return { is: "done" };
+        if (!state.prepared.includes(name)) return { is: "done" };
         return await write({ is: request.do === "commit" ? "committed" : "aborted", name, by });
       }
     }

@@ -1,16 +1,18 @@
 /** What is left of transactions that are not over: nothing may be, once everything is well. */
 import { SLOTS, slotRecordOf } from "../../../client/transactions/coordinator/records.ts";
 import type { KeyValue, TxnRequest } from "../../../shared/wire/kv.ts";
-import type { Vault } from "./sim-database.ts";
+import type { SimDatabase } from "./sim-database.ts";
 
 /** Branches and locks, of both stores; sagas under way. */
 const IN_DOUBT = /^((annex\/)?txn\/(branch|write|read|range)\/|saga\/[^/]+\/\/l\/)/;
 
 /** In words. */
-export function undecided(kvs: readonly KeyValue[], vaults: readonly Vault[]): string[] {
+export function undecided(kvs: readonly KeyValue[], databases: readonly SimDatabase[]): string[] {
   const locks = kvs.filter(({ key }) => IN_DOUBT.test(key)).map(({ key }) => key);
   const decisions = kvs.filter(isDecision);
-  const branches = vaults.flatMap(({ name, book }) => book.prepared.map((branch) => `${branch}, in doubt in ${name}`));
+  const branches = databases.flatMap(({ name, state }) =>
+    state.prepared.map((branch) => `${branch}, in doubt in ${name}`),
+  );
   return [...locks, ...decisions.map(({ key }) => `the decision in ${key}`), ...branches];
 }
 

@@ -1,12 +1,12 @@
-import type { Marks } from "../coverage.ts";
-import type { Truth } from "../history.ts";
+import type { Coverage } from "../coverage.ts";
+import type { ReferenceHistory } from "../history.ts";
 
 export const HANDOFF_MARK = "queue message handed off";
 /** A consumer's inbox key: see `Layout.inbox`. */
 const INBOX = /^queue\/[^/]+\/\/f\/m\//;
 
 /** Counts the messages that a sender claimed for a waiting consumer. */
-export function markHandoffs({ changes }: Truth, marks: Marks): void {
+export function markHandoffs({ changes }: ReferenceHistory, marks: Coverage): void {
   const handoffs = changes
     .flatMap(({ events }) => events)
     .filter(({ type, kv }) => type === "put" && INBOX.test(kv.key));

@@ -4,8 +4,8 @@
  * cluster's one history.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import type { Moment, Truth, Violation } from "../history.ts";
-import type { Fate, Holding } from "../recipes/history.ts";
+import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
+import type { Holding, WriteOutcome } from "../recipes/history.ts";
 
 /** A message is done: `done/<queue>/<delivery>` is put with the acknowledgement. */
 export const DONE_PREFIX = "done/";
@@ -27,9 +27,9 @@ export interface Send {
   /** Null: it has none, and is sent as often as it is sent. */
   readonly id: string | null;
   readonly isDelayed: boolean;
-  readonly invoked: Moment;
-  returned: Moment | null;
-  fate: Fate;
+  readonly invoked: EventTime;
+  returned: EventTime | null;
+  outcome: WriteOutcome;
   /** As it was told: the message's name; null: it was told nothing. */
   token: ByteString | null;
   /** It was told that there is one with its id. */
@@ -37,7 +37,7 @@ export interface Send {
 }
 
 /** A message in the hands of a consumer. */
-export interface Given {
+export interface DeliveryRecord {
   readonly queue: string;
   /** Unique in a run: marks name it. */
   readonly index: number;
@@ -48,12 +48,12 @@ export interface Given {
   readonly program: string;
   readonly attempt: number;
   readonly fence: number;
-  readonly at: Moment;
+  readonly at: EventTime;
   /** When its consumer said what becomes of it, and when it was told; null: it did not. */
-  settling: Moment | null;
-  settled: Moment | null;
-  how: "ack" | "reject" | "retry" | null;
-  fate: Fate;
+  settling: EventTime | null;
+  settled: EventTime | null;
+  action: "ack" | "reject" | "retry" | null;
+  outcome: WriteOutcome;
 }
 
 /** A task that a program submitted. */
@@ -61,9 +61,9 @@ export interface Submission {
   readonly type: string;
   readonly id: string;
   readonly program: string;
-  readonly invoked: Moment;
-  returned: Moment | null;
-  fate: Fate;
+  readonly invoked: EventTime;
+  returned: EventTime | null;
+  outcome: WriteOutcome;
   isDuplicate: boolean;
 }
 
@@ -76,7 +76,7 @@ export interface TaskRun {
   readonly program: string;
   readonly attempt: number;
   readonly fence: number;
-  readonly began: Moment;
+  readonly began: EventTime;
   /** The checkpoint that it was given; 0: none. */
   readonly from: number;
   readonly checkpoints: TaskCheckpoint[];
@@ -84,19 +84,19 @@ export interface TaskRun {
 
 export interface TaskCheckpoint {
   readonly step: number;
-  returned: Moment | null;
-  fate: Fate;
+  returned: EventTime | null;
+  outcome: WriteOutcome;
 }
 
 /** What a program was told of a task's end. */
-export interface ToldEnd {
+export interface ReportedOutcome {
   readonly type: string;
   readonly id: string;
   readonly program: string;
   readonly state: "done" | "failed" | "cancelled";
   /** The attempt whose result it is; null: there is no result. */
   readonly run: number | null;
-  readonly at: Moment;
+  readonly at: EventTime;
 }
 
 /** A program asked for a task's end, and was told. */
@@ -106,15 +106,15 @@ export interface Cancellation {
   readonly program: string;
   /** False: it had ended before. */
   readonly wasOpen: boolean;
-  readonly invoked: Moment;
-  readonly returned: Moment;
+  readonly invoked: EventTime;
+  readonly returned: EventTime;
 }
 
 /** A schedule that a program put. */
 export interface SchedulePut {
   readonly name: string;
   readonly everyMs: number;
-  readonly fate: Fate;
+  readonly outcome: WriteOutcome;
   /** When it is due first, as it was told; ms of Unix time. Null: it was told nothing. */
   readonly first: number | null;
 }
@@ -123,10 +123,10 @@ export interface WorkHistory {
   /** Messages in the hands of consumers, and their lines. */
   readonly holdings: readonly Holding[];
   readonly sends: readonly Send[];
-  readonly given: readonly Given[];
+  readonly deliveries: readonly DeliveryRecord[];
   readonly submissions: readonly Submission[];
   readonly runs: readonly TaskRun[];
-  readonly ends: readonly ToldEnd[];
+  readonly ends: readonly ReportedOutcome[];
   readonly cancellations: readonly Cancellation[];
   readonly schedules: readonly SchedulePut[];
   /** How often a message of a queue is begun, at most. */
@@ -137,5 +137,5 @@ export interface WorkChecker {
   readonly name: string;
   /** Where the property is defined. */
   readonly source: string;
-  check(history: WorkHistory, truth: Truth): Violation | null;
+  check(history: WorkHistory, truth: ReferenceHistory): Violation | null;
 }

@@ -2,19 +2,19 @@
 import type { Delivery } from "../../../client/work/queue/delivery.ts";
 import type { Sent } from "../../../client/work/queue/sender.ts";
 import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
-import type { ProgramLife } from "../client-processes/client-process.ts";
-import type { Moment } from "../history.ts";
-import type { Fate, Holding } from "../recipes/history.ts";
+import type { ClientIncarnation } from "../client-processes/client-process.ts";
+import type { EventTime } from "../history.ts";
+import type { Holding, WriteOutcome } from "../recipes/history.ts";
 import { HoldingRecorder } from "../recipes/holdings.ts";
 import type {
   Cancellation,
-  Given,
+  DeliveryRecord,
+  ReportedOutcome,
   SchedulePut,
   Send,
   Submission,
   TaskCheckpoint,
   TaskRun,
-  ToldEnd,
   WorkHistory,
 } from "./history.ts";
 
@@ -33,28 +33,28 @@ export interface TaskState {
 
 export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   readonly sends: Send[] = [];
-  readonly given: Given[] = [];
+  readonly deliveries: DeliveryRecord[] = [];
   readonly submissions: Submission[] = [];
   readonly runs: TaskRun[] = [];
-  readonly ends: ToldEnd[] = [];
+  readonly ends: ReportedOutcome[] = [];
   readonly cancellations: Cancellation[] = [];
   readonly schedules: SchedulePut[] = [];
   readonly attempts: number;
 
-  constructor(moment: () => Moment, attempts: number) {
+  constructor(moment: () => EventTime, attempts: number) {
     super(moment);
     this.attempts = attempts;
   }
 
-  send(life: ProgramLife, queue: string, how: Pick<Send, "key" | "id" | "isDelayed">): Send {
+  send(incarnation: ClientIncarnation, queue: string, options: Pick<Send, "key" | "id" | "isDelayed">): Send {
     const send: Send = {
       queue,
       number: this.sends.length,
-      program: life.name,
-      ...how,
+      program: incarnation.name,
+      ...options,
       invoked: this.moment(),
       returned: null,
-      fate: "under way",
+      outcome: "under way",
       token: null,
       isDuplicate: false,
     };
@@ -63,13 +63,17 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   }
 
   sent(send: Send, { token, duplicate }: Sent): void {
-    Object.assign(send, { fate: "acknowledged", returned: this.moment(), token, isDuplicate: duplicate });
+    Object.assign(send, { outcome: "acknowledged", returned: this.moment(), token, isDuplicate: duplicate });
   }
 
   /** A consumer is given a message; what it holds, and the record of it. */
-  delivered(life: ProgramLife, queue: string, delivery: Delivery<Message>): { holding: Holding; given: Given } {
+  delivered(
+    incarnation: ClientIncarnation,
+    queue: string,
+    delivery: Delivery<Message>,
+  ): { holding: Holding; record: DeliveryRecord } {
     const { token, key, attempt, fence, value, condition } = delivery;
-    const manner = { line: null, weight: 1, limit: 1, shares: false, ordered: false };
+    const mode = { waitQueue: null, weight: 1, limit: 1, shares: false, ordered: false };
     const resource = key === null ? `message ${token} of ${queue}` : `line ${key} of ${queue}`;
     const held = {
       key: condition.key,
@@ -79,53 +83,60 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
         return delivery.held;
       },
     };
-    const holding = this.granted(life, held, { resource, ...manner });
-    const given: Given = {
+    const holding = this.granted(incarnation, held, { resource, ...mode });
+    const record: DeliveryRecord = {
       queue,
-      index: this.given.length,
+      index: this.deliveries.length,
       number: value.number,
       token,
       key,
-      program: life.name,
+      program: incarnation.name,
       attempt,
       fence: Number(fence),
       at: holding.granted,
       settling: null,
       settled: null,
-      how: null,
-      fate: "under way",
+      action: null,
+      outcome: "under way",
     };
-    this.given.push(given);
-    return { holding, given };
+    this.deliveries.push(record);
+    return { holding, record };
   }
 
   /** A consumer says what becomes of what it was given: it holds it no longer. */
-  settling(life: ProgramLife, holding: Holding, given: Given, how: NonNullable<Given["how"]>): void {
-    this.givenUp(life, holding);
-    given.how = how;
-    given.settling = this.moment();
+  settling(
+    incarnation: ClientIncarnation,
+    holding: Holding,
+    record: DeliveryRecord,
+    action: NonNullable<DeliveryRecord["action"]>,
+  ): void {
+    this.released(incarnation, holding);
+    record.action = action;
+    record.settling = this.moment();
   }
 
-  settled(given: Given, fate: Fate): void {
-    given.settled = this.moment();
-    given.fate = fate;
+  settled(record: DeliveryRecord, outcome: WriteOutcome): void {
+    record.settled = this.moment();
+    record.outcome = outcome;
   }
 
   /** Messages of a queue that may be there, about. */
   backlog(queue: string): number {
-    const sent = this.sends.filter((one) => one.queue === queue && one.fate !== "refused" && !one.isDuplicate);
-    const gone = this.given.filter((one) => one.queue === queue && one.how !== "retry" && one.fate === "acknowledged");
+    const sent = this.sends.filter((send) => send.queue === queue && send.outcome !== "refused" && !send.isDuplicate);
+    const gone = this.deliveries.filter(
+      (delivery) => delivery.queue === queue && delivery.action !== "retry" && delivery.outcome === "acknowledged",
+    );
     return sent.length - gone.length;
   }
 
-  submit(life: ProgramLife, type: string, id: string): Submission {
+  submit(incarnation: ClientIncarnation, type: string, id: string): Submission {
     const submission: Submission = {
       type,
       id,
-      program: life.name,
+      program: incarnation.name,
       invoked: this.moment(),
       returned: null,
-      fate: "under way",
+      outcome: "under way",
       isDuplicate: false,
     };
     this.submissions.push(submission);
@@ -133,12 +144,12 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   }
 
   /** An attempt at a task begins. */
-  began(life: ProgramLife, type: string, { id, attempt, fence, state }: TaskContext<TaskState>): TaskRun {
+  began(incarnation: ClientIncarnation, type: string, { id, attempt, fence, state }: TaskContext<TaskState>): TaskRun {
     const run: TaskRun = {
       type,
       id,
       index: this.runs.length,
-      program: life.name,
+      program: incarnation.name,
       attempt,
       fence: Number(fence),
       began: this.moment(),
@@ -150,14 +161,14 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   }
 
   checkpoint(run: TaskRun, step: number): TaskCheckpoint {
-    const checkpoint: TaskCheckpoint = { step, returned: null, fate: "under way" };
+    const checkpoint: TaskCheckpoint = { step, returned: null, outcome: "under way" };
     run.checkpoints.push(checkpoint);
     return checkpoint;
   }
 
   /** What began is over. */
-  over(what: { returned: Moment | null; fate: Fate }, fate: Fate): void {
-    what.returned = this.moment();
-    what.fate = fate;
+  finished(call: { returned: EventTime | null; outcome: WriteOutcome }, outcome: WriteOutcome): void {
+    call.returned = this.moment();
+    call.outcome = outcome;
   }
 }

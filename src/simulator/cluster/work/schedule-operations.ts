@@ -1,45 +1,45 @@
 /** Programs that run schedules, and do what they are for. */
 import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
-import type { Role, Use, User } from "../recipes/client-context.ts";
-import { fateOf } from "../recipes/write-outcome.ts";
+import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
+import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { EFFECT_PREFIX } from "./history.ts";
 import type { TaskState } from "./recorder.ts";
-import { type Result, start, taskOptions } from "./task-operations.ts";
+import { type Result, startWorker, taskOptions } from "./task-operations.ts";
 
 /** The type of the tasks, and the schedule. */
 export const TICK = "tick";
 export const EVERY = "every";
 const EVERY_MS = 1_000;
-const LOOKS_EVERY_MS = 100;
+const POLL_INTERVAL_MS = 100;
 
 /** Sees to it that there is a schedule, and waits until it fires. */
-export const useSchedules: Use = async (user) => {
-  const { stage } = user;
-  if (!stage.work.schedules.some(({ fate }) => fate === "acknowledged")) await put(user);
-  const fired = (): number => stage.work.runs.filter(({ type }) => type === TICK).length;
+export const useSchedules: Operation = async (ctx) => {
+  const { shared } = ctx;
+  if (!shared.work.schedules.some(({ outcome }) => outcome === "acknowledged")) await put(ctx);
+  const fired = (): number => shared.work.runs.filter(({ type }) => type === TICK).length;
   const before = fired();
-  while (fired() === before && !user.stopping.aborted) await user.sleep(LOOKS_EVERY_MS);
+  while (fired() === before && !ctx.stopping.aborted) await ctx.sleep(POLL_INTERVAL_MS);
 };
 
-async function put(user: User): Promise<void> {
-  const { schedules } = user.stage.work;
+async function put(ctx: ClientContext): Promise<void> {
+  const { schedules } = ctx.shared.work;
   try {
     const options = { everyMs: EVERY_MS, task: TICK, missed: "all" } as const;
-    const first = await user.quorate.schedules.put(EVERY, options, user.patience());
-    schedules.push({ name: EVERY, everyMs: EVERY_MS, fate: "acknowledged", first });
+    const first = await ctx.quorate.schedules.put(EVERY, options, ctx.callOptions());
+    schedules.push({ name: EVERY, everyMs: EVERY_MS, outcome: "acknowledged", first });
   } catch (error) {
-    schedules.push({ name: EVERY, everyMs: EVERY_MS, fate: fateOf(error), first: null });
+    schedules.push({ name: EVERY, everyMs: EVERY_MS, outcome: outcomeOfError(error), first: null });
     throw error;
   }
 }
 
-export const runSchedules: Role = (user) => user.quorate.schedules.run({ signal: user.stopping });
+export const runSchedules: BackgroundJob = (ctx) => ctx.quorate.schedules.run({ signal: ctx.stopping });
 
-export const workOnTicks: Role = async (user) => {
+export const workOnTicks: BackgroundJob = async (ctx) => {
   const handler = (_: null, context: TaskContext<TaskState>): Result => {
-    const { index, id } = user.stage.work.began(user.life, TICK, context);
+    const { index, id } = ctx.shared.work.began(ctx.incarnation, TICK, context);
     context.effect(`${EFFECT_PREFIX}${TICK}/${id}`, `${index}`);
     return { run: index };
   };
-  start(user, user.quorate.tasks.define<null, Result, TaskState>(TICK, handler, taskOptions(user)));
+  startWorker(ctx, ctx.quorate.tasks.define<null, Result, TaskState>(TICK, handler, taskOptions(ctx)));
 };

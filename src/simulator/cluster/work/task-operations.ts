@@ -4,21 +4,21 @@ import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
 import type { TaskWorker } from "../../../client/work/tasks/task-worker.ts";
 import type { TaskDefinition, TaskOptions, TaskType } from "../../../client/work/tasks/tasks.ts";
-import type { Role, Use, User } from "../recipes/client-context.ts";
-import { fateOf } from "../recipes/write-outcome.ts";
+import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
+import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { EFFECT_PREFIX, GUARDED_PREFIX, type TaskRun } from "./history.ts";
 import { workPlanOf } from "./queue-operations.ts";
 import type { TaskState } from "./recorder.ts";
 
 /** The type of tasks. */
 const JOB = "job";
-const MOST_STEPS = 4;
-const MOST_WAITING = 6;
-const AGAIN_MS = 60;
-const MOST_DELAY_MS = 300;
+const MAX_STEPS = 4;
+const MAX_BACKLOG = 6;
+const RETRY_DELAY_MS = 60;
+const MAX_DELAY_MS = 300;
 /** A worker is drained, and another started, after up to so long. */
-const WORKS_FOR_MS = 4_000;
-const DRAINS_FOR_MS = 1_000;
+const MAX_WORKER_LIFETIME_MS = 4_000;
+const MAX_DRAIN_TIMEOUT_MS = 1_000;
 
 /** What a task is told, and what comes of it: the attempt whose result it is. */
 export interface Result {
@@ -26,89 +26,96 @@ export interface Result {
 }
 
 /** Of all types: short pauses, so that much happens in a run. */
-export function taskOptions(user: User): TaskOptions {
-  const { retryMs } = workPlanOf(user);
+export function taskOptions(ctx: ClientContext): TaskOptions {
+  const { retryMs } = workPlanOf(ctx);
   return { attempts: 6, retry: { baseMs: Math.max(5, retryMs), maxMs: 2_000 } };
 }
 
-function typeOf(user: User): TaskType<null, Result> {
-  return user.kept("task type", () => user.quorate.tasks.type<null, Result>(JOB, taskOptions(user)));
+function typeOf(ctx: ClientContext): TaskType<null, Result> {
+  return ctx.cached("task type", () => ctx.quorate.tasks.type<null, Result>(JOB, taskOptions(ctx)));
 }
 
-export const useTasks: Use = async (user) => {
-  const { random, stage } = user;
-  const { sharedIds } = workPlanOf(user);
-  while (waiting(user) > MOST_WAITING && !stage.calm) await user.sleep(AGAIN_MS);
+export const useTasks: Operation = async (ctx) => {
+  const { random, shared } = ctx;
+  const { sharedIds } = workPlanOf(ctx);
+  while (estimateBacklog(ctx) > MAX_BACKLOG && !shared.faultsEnded) await ctx.sleep(RETRY_DELAY_MS);
   const isShared = random.chance(sharedIds);
-  const id = isShared ? `s${Math.floor(stage.nextUse("shared task") / 2)}` : `t${stage.nextUse("task")}`;
-  const handle = await submit(user, id);
-  if (random.chance(0.2)) await cancel(user, handle);
-  if (random.chance(0.2)) await handle.status(user.patience());
-  if (random.chance(0.6)) await end(user, handle);
+  const id = isShared ? `s${Math.floor(shared.nextNumber("shared task") / 2)}` : `t${shared.nextNumber("task")}`;
+  const handle = await submit(ctx, id);
+  if (random.chance(0.2)) await cancel(ctx, handle);
+  if (random.chance(0.2)) await handle.status(ctx.callOptions());
+  if (random.chance(0.6)) await awaitResult(ctx, handle);
 };
 
 /** Until it is known that it was. */
-async function submit(user: User, id: string): Promise<TaskHandle<Result>> {
-  const { random, stage, life } = user;
-  const delayMs = random.chance(0.2) ? random.between(1, MOST_DELAY_MS) : 0;
+async function submit(ctx: ClientContext, id: string): Promise<TaskHandle<Result>> {
+  const { random, shared, incarnation } = ctx;
+  const delayMs = random.chance(0.2) ? random.between(1, MAX_DELAY_MS) : 0;
   for (;;) {
-    const submission = stage.work.submit(life, JOB, id);
+    const submission = shared.work.submit(incarnation, JOB, id);
     try {
-      const handle = await typeOf(user).submit(null, { id, delayMs, ...user.patience() });
+      const handle = await typeOf(ctx).submit(null, { id, delayMs, ...ctx.callOptions() });
       submission.isDuplicate = handle.duplicate;
-      stage.work.over(submission, "acknowledged");
+      shared.work.finished(submission, "acknowledged");
       return handle;
     } catch (error) {
-      const fate = fateOf(error);
-      stage.work.over(submission, fate);
-      if (fate !== "unknown" || user.stopping.aborted) throw error;
-      await user.sleep(AGAIN_MS);
+      const outcome = outcomeOfError(error);
+      shared.work.finished(submission, outcome);
+      if (outcome !== "unknown" || ctx.stopping.aborted) throw error;
+      await ctx.sleep(RETRY_DELAY_MS);
     }
   }
 }
 
-async function cancel(user: User, handle: TaskHandle<Result>): Promise<void> {
-  const { stage, life } = user;
-  const invoked = stage.work.moment();
-  const wasOpen = await handle.cancel(user.limited());
-  const returned = stage.work.moment();
-  stage.work.cancellations.push({ type: JOB, id: handle.id, program: life.name, wasOpen, invoked, returned });
+async function cancel(ctx: ClientContext, handle: TaskHandle<Result>): Promise<void> {
+  const { shared, incarnation } = ctx;
+  const invoked = shared.work.moment();
+  const wasOpen = await handle.cancel(ctx.callOptionsWithTimeout());
+  const returned = shared.work.moment();
+  shared.work.cancellations.push({ type: JOB, id: handle.id, program: incarnation.name, wasOpen, invoked, returned });
 }
 
-async function end(user: User, handle: TaskHandle<Result>): Promise<void> {
-  const { stage, life } = user;
-  const told = (state: "done" | "failed" | "cancelled", run: number | null): void => {
-    stage.work.ends.push({ type: JOB, id: handle.id, program: life.name, state, run, at: stage.work.moment() });
+async function awaitResult(ctx: ClientContext, handle: TaskHandle<Result>): Promise<void> {
+  const { shared, incarnation } = ctx;
+  const recordOutcome = (state: "done" | "failed" | "cancelled", run: number | null): void => {
+    shared.work.ends.push({
+      type: JOB,
+      id: handle.id,
+      program: incarnation.name,
+      state,
+      run,
+      at: shared.work.moment(),
+    });
   };
   try {
-    const { run } = await handle.result(stage.calm ? user.patience() : user.limited());
-    told("done", run);
+    const { run } = await handle.result(shared.faultsEnded ? ctx.callOptions() : ctx.callOptionsWithTimeout());
+    recordOutcome("done", run);
   } catch (error) {
-    if (hasCode(error, "TASK_FAILED")) told("failed", null);
-    else if (hasCode(error, "TASK_CANCELLED")) told("cancelled", null);
+    if (hasCode(error, "TASK_FAILED")) recordOutcome("failed", null);
+    else if (hasCode(error, "TASK_CANCELLED")) recordOutcome("cancelled", null);
     else throw error;
   }
 }
 
 /** Tasks that may be open, about. */
-function waiting({ stage }: User): number {
-  const { submissions, runs } = stage.work;
-  const begun = runs.filter(({ type }) => type === JOB);
-  return new Set(submissions.map(({ id }) => id)).size - new Set(begun.map(({ id }) => id)).size;
+function estimateBacklog({ shared }: ClientContext): number {
+  const { submissions, runs } = shared.work;
+  const started = runs.filter(({ type }) => type === JOB);
+  return new Set(submissions.map(({ id }) => id)).size - new Set(started.map(({ id }) => id)).size;
 }
 
 /** Works all its life, with one worker after the other. */
-export const workOnTasks: Role = async (user) => {
-  const { random, quorate } = user;
+export const workOnTasks: BackgroundJob = async (ctx) => {
+  const { random, quorate } = ctx;
   const definition: TaskDefinition<null, Result, TaskState> = quorate.tasks.define<null, Result, TaskState>(
     JOB,
-    (_, context) => attempt(user, context),
-    taskOptions(user),
+    (_, context) => attempt(ctx, context),
+    taskOptions(ctx),
   );
   for (;;) {
-    const worker = start(user, definition);
-    await user.sleep(WORKS_FOR_MS);
-    const limit = random.chance(0.5) ? { timeoutMs: random.between(1, DRAINS_FOR_MS) } : {};
+    const worker = startWorker(ctx, definition);
+    await ctx.sleep(MAX_WORKER_LIFETIME_MS);
+    const limit = random.chance(0.5) ? { timeoutMs: random.between(1, MAX_DRAIN_TIMEOUT_MS) } : {};
     await worker.drain(limit).catch((error: unknown) => {
       if (!hasCode(error, "TIMEOUT")) throw error;
     });
@@ -116,42 +123,49 @@ export const workOnTasks: Role = async (user) => {
 };
 
 /** A worker that must not end before it is told to. */
-export function start<Out, State>(user: User, definition: TaskDefinition<null, Out, State>): TaskWorker {
-  const worker = definition.start({ concurrency: workPlanOf(user).capacity });
-  worker.ended.catch((error: unknown) => user.stage.unexpected(user.life, `${definition.name} at work`, error));
+export function startWorker<Out, State>(ctx: ClientContext, definition: TaskDefinition<null, Out, State>): TaskWorker {
+  const worker = definition.start({ concurrency: workPlanOf(ctx).capacity });
+  worker.ended.catch((error: unknown) =>
+    ctx.shared.reportUnexpected(ctx.incarnation, `${definition.name} at work`, error),
+  );
   return worker;
 }
 
 /** Goes on from the last checkpoint, step by step. Some do not wait until it is kept. */
-async function attempt(user: User, context: TaskContext<TaskState>): Promise<Result> {
-  const { stage, life, random } = user;
-  const run = stage.work.began(life, JOB, context);
-  const steps = 1 + random.below(MOST_STEPS);
+async function attempt(ctx: ClientContext, context: TaskContext<TaskState>): Promise<Result> {
+  const { shared, incarnation, random } = ctx;
+  const run = shared.work.began(incarnation, JOB, context);
+  const steps = 1 + random.below(MAX_STEPS);
   const waits = random.chance(0.6);
-  let kept: Promise<unknown> = Promise.resolve();
+  let allSaved: Promise<unknown> = Promise.resolve();
   for (let step = run.from + 1; step <= run.from + steps; step++) {
-    await user.sleep(stage.plan.holdMs);
-    const keeping = keep(user, context, run, step);
-    kept = Promise.all([kept, keeping]);
-    kept.catch(() => undefined);
-    if (waits) await keeping;
+    await ctx.sleep(shared.plan.holdMs);
+    const saving = saveCheckpoint(ctx, context, run, step);
+    allSaved = Promise.all([allSaved, saving]);
+    allSaved.catch(() => undefined);
+    if (waits) await saving;
     if (random.chance(0.2)) await context.progress(step);
     if (random.chance(0.2)) await context.guard.put(`${GUARDED_PREFIX}${JOB}/${run.id}`, `${run.index}`);
-    if (!stage.calm && random.chance(workPlanOf(user).failing)) throw new Error("as the plan says");
+    if (!shared.faultsEnded && random.chance(workPlanOf(ctx).failing)) throw new Error("as the plan says");
   }
-  await kept;
+  await allSaved;
   context.effect(`${EFFECT_PREFIX}${JOB}/${run.id}`, `${run.index}`);
   return { run: run.index };
 }
 
-async function keep(user: User, context: TaskContext<TaskState>, run: TaskRun, step: number): Promise<void> {
-  const { work } = user.stage;
+async function saveCheckpoint(
+  ctx: ClientContext,
+  context: TaskContext<TaskState>,
+  run: TaskRun,
+  step: number,
+): Promise<void> {
+  const { work } = ctx.shared;
   const checkpoint = work.checkpoint(run, step);
   try {
     await context.checkpoint({ step, run: run.index });
-    work.over(checkpoint, "acknowledged");
+    work.finished(checkpoint, "acknowledged");
   } catch (error) {
-    work.over(checkpoint, fateOf(error));
+    work.finished(checkpoint, outcomeOfError(error));
     throw error;
   }
 }

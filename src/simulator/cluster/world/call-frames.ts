@@ -18,7 +18,7 @@ export const FrameKind = {
   message: 3,
   read: 4,
   cancel: 5,
-  answer: 6,
+  response: 6,
   end: 7,
   refused: 8,
   ping: 9,
@@ -53,7 +53,7 @@ export class FrameReader {
 
   /** The frames that are complete with this chunk. */
   take(chunk: Uint8Array): Frame[] {
-    const bytes = this.#rest.length === 0 ? chunk : joined([this.#rest, chunk]);
+    const bytes = this.#rest.length === 0 ? chunk : concat([this.#rest, chunk]);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     const frames: Frame[] = [];
     let at = 0;
@@ -71,23 +71,23 @@ export class FrameReader {
 }
 
 /** What a call or a stream begins with. */
-export interface Head {
+export interface CallHeaders {
   readonly path: string;
   readonly metadata: Readonly<Record<string, string>>;
 }
 
 /** A head, and behind it a request. */
-export function encodeHead(head: Head, request: Uint8Array = NO_PAYLOAD): Uint8Array {
-  const text = encodeText(JSON.stringify(head));
+export function encodeHeaders(headers: CallHeaders, request: Uint8Array = NO_PAYLOAD): Uint8Array {
+  const text = encodeText(JSON.stringify(headers));
   const length = new Uint8Array(LENGTH_BYTES);
   new DataView(length.buffer).setUint32(0, text.length);
-  return joined([length, text, request]);
+  return concat([length, text, request]);
 }
 
-export function decodeHead(payload: Uint8Array): { readonly head: Head; readonly request: Uint8Array } {
+export function decodeHeaders(payload: Uint8Array): { readonly headers: CallHeaders; readonly request: Uint8Array } {
   const end = LENGTH_BYTES + new DataView(payload.buffer, payload.byteOffset).getUint32(0);
-  const head = JSON.parse(decodeText(payload.subarray(LENGTH_BYTES, end))) as Head;
-  return { head, request: payload.subarray(end) };
+  const headers = JSON.parse(decodeText(payload.subarray(LENGTH_BYTES, end))) as CallHeaders;
+  return { headers, request: payload.subarray(end) };
 }
 
 /** Why a call ended. */
@@ -115,7 +115,7 @@ function decodeText(bytes: Uint8Array): string {
   return textOf(byteString(bytes));
 }
 
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
+function concat(pieces: readonly Uint8Array[]): Uint8Array {
   const whole = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
   for (const piece of pieces) {

@@ -1,8 +1,8 @@
 /** The member's end of a program's connection: its calls, carried out at its front. */
 import type { Connection } from "../../../environment.ts";
-import type { Desk, Handle } from "./call.ts";
+import type { CallEndpoint, Handle } from "./call.ts";
 import {
-  decodeHead,
+  decodeHeaders,
   encodeFrame,
   encodeReason,
   type Frame,
@@ -11,32 +11,32 @@ import {
   NO_PAYLOAD,
 } from "./call-frames.ts";
 
-export function serveCalls(connection: Connection, desk: Desk): void {
+export function serveCalls(connection: Connection, endpoint: CallEndpoint): void {
   const reader = new FrameReader();
   const handles = new Map<number, Handle>();
   const send = (call: number, kind: FrameKind, payload: Uint8Array): void => {
     connection.write([encodeFrame({ call, kind, payload })]);
   };
   const begin = ({ call, kind, payload }: Frame): void => {
-    const { head, request } = decodeHead(payload);
-    let over = false;
+    const { headers, request } = decodeHeaders(payload);
+    let ended = false;
     const end = (kind: FrameKind, payload: Uint8Array): void => {
-      over = true;
+      ended = true;
       handles.delete(call);
       send(call, kind, payload);
     };
-    const handle = desk.call(
-      head.path,
+    const handle = endpoint.call(
+      headers.path,
       kind === FrameKind.call ? request : null,
       {
         message: (bytes) => send(call, FrameKind.message, bytes),
-        answer: (bytes) => end(FrameKind.answer, bytes),
+        response: (bytes) => end(FrameKind.response, bytes),
         end: (error) => end(FrameKind.end, encodeReason(error)),
       },
-      head.metadata,
+      headers.metadata,
     );
     if (handle === null) send(call, FrameKind.refused, NO_PAYLOAD);
-    else if (!over) handles.set(call, handle);
+    else if (!ended) handles.set(call, handle);
   };
   connection.onData((chunk) => {
     for (const frame of reader.take(chunk)) {

@@ -5,7 +5,7 @@ import type { QuorateError } from "../../../errors.ts";
 export interface Listener {
   message(bytes: Uint8Array): void;
   /** The answer to a unary call, and its end. */
-  answer(bytes: Uint8Array): void;
+  response(bytes: Uint8Array): void;
   /** The last that comes; null: well. */
   end(error: QuorateError | null): void;
 }
@@ -22,7 +22,7 @@ export interface Handle {
 export type Metadata = Readonly<Record<string, string>>;
 
 /** Where calls begin. */
-export interface Desk {
+export interface CallEndpoint {
   /** Null: there is no such service here now. */
   call(path: string, request: Uint8Array | null, listener: Listener, metadata?: Metadata): Handle | null;
 }

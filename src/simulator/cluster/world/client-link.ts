@@ -10,7 +10,7 @@ import type { Handle } from "./call.ts";
 import type { WorldMember } from "./member.ts";
 
 /** How a call ended for its client. */
-export type Ending =
+export type CallEnd =
   | { readonly type: "ok" }
   | { readonly type: "error"; readonly error: QuorateError }
   /** Nobody was there to take it: it was not done. */
@@ -20,10 +20,10 @@ export type Ending =
 
 export interface ClientListener {
   message(bytes: Uint8Array): void;
-  end(ending: Ending): void;
+  end(ending: CallEnd): void;
 }
 
-export interface LineOptions {
+export interface ClientLinkOptions {
   readonly timeline: Timeline;
   readonly random: SeededRandom;
   readonly member: WorldMember;
@@ -31,10 +31,10 @@ export interface LineOptions {
   readonly maxDelayMs: number;
 }
 
-export class Line {
-  readonly #options: LineOptions;
+export class ClientLink {
+  readonly #options: ClientLinkOptions;
 
-  constructor(options: LineOptions) {
+  constructor(options: ClientLinkOptions) {
     this.#options = options;
   }
 
@@ -43,29 +43,29 @@ export class Line {
   }
 
   /** Begins a call; `listener.end` comes at most once, and not at all if the way stays cut. */
-  call(path: string, request: Uint8Array, listener: ClientListener): LineCall {
-    const call = new LineCall(this.#options, listener);
+  call(path: string, request: Uint8Array, listener: ClientListener): LinkCall {
+    const call = new LinkCall(this.#options, listener);
     call.begin(path, request);
     return call;
   }
 }
 
-export class LineCall {
-  readonly #options: LineOptions;
+export class LinkCall {
+  readonly #options: ClientLinkOptions;
   readonly #listener: ClientListener;
   /** Which life of the member's process took it; 0: none yet. */
-  life = 0;
+  incarnation = 0;
   #handle: Handle | null = null;
-  #over = false;
+  #closed = false;
   /** When the last message on its way arrives, there and back. */
-  #thereAt = 0;
-  #backAt = 0;
+  #lastRequestAt = 0;
+  #lastResponseAt = 0;
   /** Something of it was lost on the way: nothing more comes through, as TCP would have it. */
   #severed = false;
   /** While set, the client reads nothing: messages pile up here. */
   #unread: Uint8Array[] | null = null;
 
-  constructor(options: LineOptions, listener: ClientListener) {
+  constructor(options: ClientLinkOptions, listener: ClientListener) {
     this.#options = options;
     this.#listener = listener;
   }
@@ -77,19 +77,19 @@ export class LineCall {
 
   begin(path: string, request: Uint8Array): void {
     this.#options.member.calls.add(this);
-    this.#there(() => {
+    this.#sendToMember(() => {
       const { member } = this.#options;
-      const refused = (): void => this.#back(() => this.#end({ type: "refused" }));
+      const refused = (): void => this.#sendToClient(() => this.#end({ type: "refused" }));
       if (!member.serving) return refused();
       member.enter(() => {
-        if (this.#over) return;
-        this.life = member.lives;
-        this.#handle = member.front.call(path, request, {
-          message: (bytes) => this.#back(() => this.#take(bytes)),
-          answer: (bytes) => this.#back(() => this.#answered(bytes)),
+        if (this.#closed) return;
+        this.incarnation = member.incarnations;
+        this.#handle = member.endpoint.call(path, request, {
+          message: (bytes) => this.#sendToClient(() => this.#handleMessage(bytes)),
+          response: (bytes) => this.#sendToClient(() => this.#handleUnaryResponse(bytes)),
           end: (error) => {
             if (error?.code === "INTERNAL") member.reportInternalError(`${path}: ${error.message}`);
-            this.#back(() => this.#end(error === null ? { type: "ok" } : { type: "error", error }));
+            this.#sendToClient(() => this.#end(error === null ? { type: "ok" } : { type: "error", error }));
           },
         });
         if (this.#handle === null) refused();
@@ -98,14 +98,14 @@ export class LineCall {
   }
 
   send(bytes: Uint8Array): void {
-    this.#there(() => this.#options.member.enter(() => this.#handle?.send(bytes)));
+    this.#sendToMember(() => this.#options.member.enter(() => this.#handle?.send(bytes)));
   }
 
   /** The client wants no more of it; nothing more is told. */
   cancel(): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.#close();
-    this.#there(() => this.#options.member.enter(() => this.#handle?.cancel()), true);
+    this.#sendToMember(() => this.#options.member.enter(() => this.#handle?.cancel()), true);
   }
 
   /** The client stops reading, or goes on. */
@@ -116,59 +116,59 @@ export class LineCall {
   resume(): void {
     const unread = this.#unread ?? [];
     this.#unread = null;
-    for (const bytes of unread) this.#take(bytes);
+    for (const bytes of unread) this.#handleMessage(bytes);
   }
 
   /** The member's process died. */
   lost(): void {
     this.#handle = null;
-    this.#back(() => this.#end({ type: "lost" }));
+    this.#sendToClient(() => this.#end({ type: "lost" }));
   }
 
-  #take(bytes: Uint8Array): void {
-    if (this.#over) return;
+  #handleMessage(bytes: Uint8Array): void {
+    if (this.#closed) return;
     if (this.#unread !== null) {
       this.#unread.push(bytes);
       return;
     }
     const handle = this.#handle;
-    if (handle !== null) this.#there(() => this.#options.member.enter(() => handle.read()));
+    if (handle !== null) this.#sendToMember(() => this.#options.member.enter(() => handle.read()));
     this.#listener.message(bytes);
   }
 
-  #answered(bytes: Uint8Array): void {
+  #handleUnaryResponse(bytes: Uint8Array): void {
     this.#close();
     this.#listener.message(bytes);
     this.#listener.end({ type: "ok" });
   }
 
-  #end(ending: Ending): void {
+  #end(ending: CallEnd): void {
     this.resume();
-    if (this.#over) return;
+    if (this.#closed) return;
     this.#close();
     this.#listener.end(ending);
   }
 
   #close(): void {
-    this.#over = true;
+    this.#closed = true;
     this.#options.member.calls.delete(this);
   }
 
-  #there(run: () => void, evenIfOver = false): void {
+  #sendToMember(run: () => void, evenIfClosed = false): void {
     const { timeline, member } = this.#options;
-    this.#thereAt = Math.max(this.#thereAt, timeline.now + this.#delay());
-    timeline.at(this.#thereAt, () => {
+    this.#lastRequestAt = Math.max(this.#lastRequestAt, timeline.now + this.#delay());
+    timeline.at(this.#lastRequestAt, () => {
       this.#severed ||= member.cutFromClients;
-      if (!this.#severed && (evenIfOver || !this.#over)) run();
+      if (!this.#severed && (evenIfClosed || !this.#closed)) run();
     });
   }
 
-  #back(run: () => void): void {
+  #sendToClient(run: () => void): void {
     const { timeline, member } = this.#options;
-    this.#backAt = Math.max(this.#backAt, timeline.now + this.#delay());
-    timeline.at(this.#backAt, () => {
+    this.#lastResponseAt = Math.max(this.#lastResponseAt, timeline.now + this.#delay());
+    timeline.at(this.#lastResponseAt, () => {
       this.#severed ||= member.cutFromClients;
-      if (!this.#over && !this.#severed) run();
+      if (!this.#closed && !this.#severed) run();
     });
   }
 

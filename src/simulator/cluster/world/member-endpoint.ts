@@ -7,7 +7,7 @@ import type { QuorateError } from "../../../errors.ts";
 import type { BidiCall, Method } from "../../../server/member/grpc-listener.ts";
 import { createMethods } from "../../../server/member/methods.ts";
 import type { RunningServer, StartOptions } from "../../../server/member/server.ts";
-import { Marks } from "../coverage.ts";
+import { Coverage } from "../coverage.ts";
 import type { Handle, Listener, Metadata } from "./call.ts";
 import { serveCalls } from "./call-server.ts";
 import { ObservedPacer } from "./observed-pacer.ts";
@@ -17,16 +17,16 @@ export const CLIENT_PORT = 2379;
 
 const NO_METADATA: Metadata = {};
 /** Messages that may be on their way to a client before the service is told to wait. */
-const UNREAD_MESSAGES = 3;
+const MAX_UNREAD_MESSAGES = 3;
 
-export class Front {
+export class MemberEndpoint {
   #methods: ReadonlyMap<string, Method> = new Map();
   readonly #calls = new Set<ServerCall>();
   readonly #paceMsPerWatcher: number | null;
-  readonly #marks: Marks;
+  readonly #marks: Coverage;
 
   /** @param paceMsPerWatcher see `WatchPacer`; null: drawn at each start */
-  constructor(paceMsPerWatcher: number | null = null, marks: Marks = new Marks()) {
+  constructor(paceMsPerWatcher: number | null = null, marks: Coverage = new Coverage()) {
     this.#paceMsPerWatcher = paceMsPerWatcher;
     this.#marks = marks;
   }
@@ -65,7 +65,7 @@ export class Front {
     this.#calls.add(call);
     if (method.kind === "unary") {
       method.handle(request ?? new Uint8Array(0), call, (error, response) => {
-        if (error === null) call.answer(response);
+        if (error === null) call.respond(response);
         else call.end(error);
       });
     } else if (method.kind === "serverStream") {
@@ -83,7 +83,7 @@ class ServerCall implements BidiCall, Handle {
   cancelled = false;
   readonly #metadata: Metadata;
   readonly #listener: Listener;
-  readonly #forget: () => void;
+  readonly #unregister: () => void;
   #onCancel: (() => void)[] = [];
   #onMessage: ((message: Uint8Array) => void) | null = null;
   #onDrain: (() => void) | null = null;
@@ -91,11 +91,11 @@ class ServerCall implements BidiCall, Handle {
   #paused = false;
   #waiting: Uint8Array[] = [];
 
-  constructor(path: string, metadata: Metadata, listener: Listener, forget: () => void) {
+  constructor(path: string, metadata: Metadata, listener: Listener, unregister: () => void) {
     this.path = path;
     this.#metadata = metadata;
     this.#listener = listener;
-    this.#forget = forget;
+    this.#unregister = unregister;
   }
 
   metadata(name: string): string | null {
@@ -107,7 +107,7 @@ class ServerCall implements BidiCall, Handle {
     else this.#onCancel.push(handle);
   }
 
-  inTurn(run: () => void): void {
+  scheduleWork(run: () => void): void {
     run();
   }
 
@@ -118,14 +118,14 @@ class ServerCall implements BidiCall, Handle {
     return this.writable;
   }
 
-  answer(response: Uint8Array): void {
+  respond(response: Uint8Array): void {
     if (this.cancelled) return;
-    this.#over();
-    this.#listener.answer(response);
+    this.#finish();
+    this.#listener.response(response);
   }
 
   get writable(): boolean {
-    return this.#unread < UNREAD_MESSAGES;
+    return this.#unread < MAX_UNREAD_MESSAGES;
   }
 
   read(): void {
@@ -140,7 +140,7 @@ class ServerCall implements BidiCall, Handle {
 
   end(error?: QuorateError): void {
     if (this.cancelled) return;
-    this.#over();
+    this.#finish();
     this.#listener.end(error ?? null);
   }
 
@@ -170,12 +170,12 @@ class ServerCall implements BidiCall, Handle {
   }
 
   cancel(): void {
-    if (!this.cancelled) this.#over();
+    if (!this.cancelled) this.#finish();
   }
 
-  #over(): void {
+  #finish(): void {
     this.cancelled = true;
-    this.#forget();
+    this.#unregister();
     const handlers = this.#onCancel;
     this.#onCancel = [];
     for (const handle of handlers) handle();

@@ -12,7 +12,7 @@ import type { MemberTuning } from "../../../server/member/member-tuning.ts";
 import type { GroupReplica } from "../../../server/replica/replica.ts";
 import type { VirtualMachine } from "../../virtual/machine.ts";
 import type { VirtualProcess } from "../../virtual/process.ts";
-import { Front } from "./member-endpoint.ts";
+import { MemberEndpoint } from "./member-endpoint.ts";
 
 export type MemberState =
   /** No process. */
@@ -28,11 +28,11 @@ export type MemberState =
 
 export interface WorldMemberEvents {
   /** Something a person would want to read, and its hash would miss. */
-  note(member: WorldMember, what: string): void;
+  markSettled(member: WorldMember, description: string): void;
   /** A broken promise that shows at this member alone. */
   violated(member: WorldMember, property: string, message: string): void;
   /** It ended because it was told that it is no member any more. */
-  toldRemoved(member: WorldMember): void;
+  exitedAsRemoved(member: WorldMember): void;
   logger(member: WorldMember): Logger;
 }
 
@@ -43,7 +43,7 @@ export class WorldMember {
   readonly slot: number;
   readonly name: string;
   readonly machine: VirtualMachine;
-  readonly front: Front;
+  readonly endpoint: MemberEndpoint;
   /** What it is started with next time. */
   options: MemberOptions;
   state: MemberState = "down";
@@ -56,9 +56,9 @@ export class WorldMember {
   supervised = true;
   /** Disk operations were lost or falsified by a fault: what it refuses is its right. */
   damaged = false;
-  lives = 0;
+  incarnations = 0;
   /** Its last process had stopped, with all on disk. */
-  endedInPeace = false;
+  shutDownCleanly = false;
   /** Calls of clients that are open here: they break when the process dies. */
   readonly calls: Set<{ lost(): void }> = new Set();
   readonly #kind: EngineKind;
@@ -72,7 +72,7 @@ export class WorldMember {
     slot: number;
     name: string;
     machine: VirtualMachine;
-    front?: Front;
+    endpoint?: MemberEndpoint;
     member: MemberOptions;
     kind: EngineKind;
     tuning: Partial<MemberTuning>;
@@ -82,7 +82,7 @@ export class WorldMember {
     this.slot = options.slot;
     this.name = options.name;
     this.machine = options.machine;
-    this.front = options.front ?? new Front();
+    this.endpoint = options.endpoint ?? new MemberEndpoint();
     this.options = options.member;
     this.#kind = options.kind;
     this.#tuning = options.tuning;
@@ -121,18 +121,18 @@ export class WorldMember {
 
   start(): void {
     if (this.up || this.state === "removed") return;
-    this.lives++;
-    this.endedInPeace = false;
+    this.incarnations++;
+    this.shutDownCleanly = false;
     this.state = "starting";
     const { environment, process } = this.machine.boot(this.#events.logger(this));
     this.#process = process;
     this.#clock = environment.clock;
-    this.#events.note(this, `starts, life ${this.lives}`);
+    this.#events.markSettled(this, `starts, life ${this.incarnations}`);
     process.enter(() => {
       assemble(this.options, {
         environment,
         engines: new Map([[this.#kind.name, this.#kind]]),
-        openServer: this.front.open,
+        openServer: this.endpoint.open,
         tuning: this.#tuning,
       }).then(
         (running) => {
@@ -140,21 +140,21 @@ export class WorldMember {
           this.running = running;
           this.id = running.memberId;
           this.state = "serving";
-          this.#events.note(this, "serves");
-          void running.failed.then((error) => this.#ended(process, error));
+          this.#events.markSettled(this, "serves");
+          void running.failed.then((error) => this.#handleExit(process, error));
         },
-        (error: unknown) => this.#ended(process, error),
+        (error: unknown) => this.#handleExit(process, error),
       );
     });
   }
 
   /** kill -9, or with `power` the loss of power: what was not synced is lost or torn. */
-  die(power: boolean): void {
-    if (!this.up && !power) return;
-    this.#events.note(this, power ? "loses power" : "is killed");
-    if (power) this.machine.crash({ reset: this.lives % 2 === 0 });
+  die(powerLoss: boolean): void {
+    if (!this.up && !powerLoss) return;
+    this.#events.markSettled(this, powerLoss ? "loses power" : "is killed");
+    if (powerLoss) this.machine.crash({ reset: this.incarnations % 2 === 0 });
     else this.machine.kill();
-    this.#over();
+    this.#cleanUp();
   }
 
   /** Switched off for good by the operator: it never became a member. */
@@ -172,24 +172,24 @@ export class WorldMember {
       return;
     }
     this.state = "stopping";
-    this.#events.note(this, "is asked to stop");
+    this.#events.markSettled(this, "is asked to stop");
     process.enter(() => {
       running.stop().then(
         () => {
           if (process !== this.#process || !process.alive) return;
-          this.#events.note(this, "stopped");
+          this.#events.markSettled(this, "stopped");
           this.machine.kill();
-          this.#over();
-          this.endedInPeace = true;
+          this.#cleanUp();
+          this.shutDownCleanly = true;
         },
-        (error: unknown) => this.#ended(process, error),
+        (error: unknown) => this.#handleExit(process, error),
       );
     });
   }
 
   /** A call failed on an exception, which the member turned into a response. No fault justifies that. */
-  reportInternalError(what: string): void {
-    this.#events.violated(this, "no internal error", `${this.name} failed ${what}`);
+  reportInternalError(description: string): void {
+    this.#events.violated(this, "no internal error", `${this.name} failed ${description}`);
   }
 
   pause(): void {
@@ -200,7 +200,7 @@ export class WorldMember {
     this.#process?.resume();
   }
 
-  #over(): void {
+  #cleanUp(): void {
     this.#process = null;
     this.running = null;
     if (this.state !== "removed" && this.state !== "refusing") this.state = "down";
@@ -208,10 +208,10 @@ export class WorldMember {
   }
 
   /** The process ended by itself. */
-  #ended(process: VirtualProcess, error: unknown): void {
+  #handleExit(process: VirtualProcess, error: unknown): void {
     if (process !== this.#process || !process.alive) return;
     const text = isError(error) ? error.message : String(error);
-    this.#events.note(this, `ends: ${text}`);
+    this.#events.markSettled(this, `ends: ${text}`);
     const code = error instanceof QuorateError ? error.code : null;
     if (error instanceof InvariantViolation || !isError(error) || isProgrammingError(error)) {
       const where = isError(error) ? (error.stack ?? text) : text;
@@ -220,13 +220,13 @@ export class WorldMember {
       this.#events.violated(this, "undamaged data is accepted", `${this.name} refuses its own data: ${text}`);
     }
     if (code === "REMOVED") {
-      this.#events.toldRemoved(this);
+      this.#events.exitedAsRemoved(this);
       this.state = "removed";
     } else if (code === "DATA_CORRUPT") {
       this.state = "refusing";
     }
     this.machine.kill();
-    this.#over();
+    this.#cleanUp();
     this.#later(RESTART_MS, () => {
       if (this.supervised && this.state === "down") this.start();
     });

@@ -8,7 +8,7 @@ import type { Engine, Input } from "../../../server/consensus/engine.ts";
 import type { EngineKind } from "../../../server/consensus/engines.ts";
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 
-export interface MangleRates {
+export interface MessageFaultRates {
   /** The chance of each, 0 to 1. */
   loss: number;
   duplication: number;
@@ -16,27 +16,27 @@ export interface MangleRates {
   maxDelayMs: number;
 }
 
-export const unmangled: MangleRates = { loss: 0, duplication: 0, delay: 0, maxDelayMs: 0 };
+export const NO_MESSAGE_FAULTS: MessageFaultRates = { loss: 0, duplication: 0, delay: 0, maxDelayMs: 0 };
 
-export interface ManglerOptions {
-  readonly rates: (id: MemberId) => MangleRates;
+export interface MessageFaultOptions {
+  readonly rates: (id: MemberId) => MessageFaultRates;
   readonly random: SeededRandom;
   /** Runs later within the process of this member's engine, if that still lives, at its own time. */
   readonly later: (id: MemberId, delayMs: number, run: (now: number) => void) => void;
 }
 
-export function mangled(kind: EngineKind, options: ManglerOptions): EngineKind {
+export function withMessageFaults(kind: EngineKind, options: MessageFaultOptions): EngineKind {
   return {
     ...kind,
-    create: (engineOptions, start, now) => new MangledEngine(kind.create(engineOptions, start, now), options),
+    create: (engineOptions, start, now) => new MessageFaultEngine(kind.create(engineOptions, start, now), options),
   };
 }
 
-class MangledEngine implements Engine {
+class MessageFaultEngine implements Engine {
   readonly #engine: Engine;
-  readonly #options: ManglerOptions;
+  readonly #options: MessageFaultOptions;
 
-  constructor(engine: Engine, options: ManglerOptions) {
+  constructor(engine: Engine, options: MessageFaultOptions) {
     this.#engine = engine;
     this.#options = options;
   }
@@ -54,12 +54,12 @@ class MangledEngine implements Engine {
   }
 
   step(input: Input, now: number): void {
-    if (input.type === "message" && this.#mangle(input)) return;
+    if (input.type === "message" && this.#injectFault(input)) return;
     this.#engine.step(input, now);
   }
 
   /** True: it does not arrive now. */
-  #mangle(input: Input): boolean {
+  #injectFault(input: Input): boolean {
     const { id } = this.#engine.status;
     const { rates, random, later } = this.#options;
     const { loss, duplication, delay, maxDelayMs } = rates(id);

@@ -9,9 +9,9 @@ import type { EngineKind } from "../../../server/consensus/engines.ts";
 import { Properties } from "../../../server/consensus/invariant-checks/properties.ts";
 import type { EngineObserver } from "../../../server/consensus/observed-engine.ts";
 import { Recorder } from "../clients/recorder.ts";
-import { Marks } from "../coverage.ts";
+import { Coverage } from "../coverage.ts";
 import type { Plan } from "../plan/plan.ts";
-import { describeEntry, fingerprintOf, TruthKeeper } from "../reference-history.ts";
+import { describeEntry, fingerprintOf, ReferenceHistoryRecorder } from "../reference-history.ts";
 import type { Trace } from "../trace.ts";
 import type { WorldMember } from "./member.ts";
 
@@ -28,8 +28,8 @@ export interface ObservedWorld {
 const CLOCK_DRIFT = 0.05;
 
 export class WorldObserver implements EngineObserver {
-  readonly truth: TruthKeeper = new TruthKeeper();
-  readonly marks: Marks = new Marks();
+  readonly truth: ReferenceHistoryRecorder = new ReferenceHistoryRecorder();
+  readonly marks: Coverage = new Coverage();
   readonly properties: Properties;
   readonly recorder: Recorder;
   readonly #world: ObservedWorld;
@@ -43,9 +43,9 @@ export class WorldObserver implements EngineObserver {
     this.properties = new Properties(kind);
   }
 
-  started(id: MemberId, life: number, start: EngineStart, engine: Engine, options: EngineOptions): void {
+  started(id: MemberId, incarnation: number, start: EngineStart, engine: Engine, options: EngineOptions): void {
     try {
-      this.properties.started(id, life, start, engine, options);
+      this.properties.started(id, incarnation, start, engine, options);
     } catch (error) {
       this.#failed(error);
     }
@@ -53,11 +53,11 @@ export class WorldObserver implements EngineObserver {
     if (start.untrusted) this.marks.hit("untrusted start");
   }
 
-  stepped(id: MemberId, life: number, input: Input, now: number): void {
+  stepped(id: MemberId, incarnation: number, input: Input, now: number): void {
     const world = this.#world;
     if (input.type === "message") world.trace.bytes(input.bytes);
     try {
-      this.properties.stepped(id, life, input, now);
+      this.properties.stepped(id, incarnation, input, now);
     } catch (error) {
       this.#failed(error);
     }
@@ -69,24 +69,24 @@ export class WorldObserver implements EngineObserver {
     log.firstIndex = firstIndex;
   }
 
-  drained(id: MemberId, life: number, effects: Effects, status: Status): void {
+  drained(id: MemberId, incarnation: number, effects: Effects, status: Status): void {
     try {
-      this.properties.drained(id, life, effects, status);
+      this.properties.drained(id, incarnation, effects, status);
     } catch (error) {
       this.#failed(error);
     }
     this.marks.effects(effects);
     for (const entry of effects.committed) {
       if (entry.index !== this.truth.index + 1) continue;
-      this.truth.committed(entry, this.recorder.moment());
+      this.truth.applyCommitted(entry, this.recorder.moment());
       this.#world.trace.note("truth", `${entry.epoch}/${entry.index} revision ${this.truth.keyspace.revision}`);
-      this.#world.trace.say("truth", () => `   ${describeEntry(entry)}`);
+      this.#world.trace.annotate("truth", () => `   ${describeEntry(entry)}`);
     }
   }
 
   /** A fault took from a member's disk what it had acknowledged. `shows`: what is left tells so. */
-  lost(member: WorldMember, shows: boolean): void {
-    this.properties.lost(member.id, shows);
+  lost(member: WorldMember, detectable: boolean): void {
+    this.properties.lost(member.id, detectable);
   }
 
   logged(_member: WorldMember, message: string): void {

@@ -7,7 +7,7 @@ import type { Logger, MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
 import type { EngineOptions } from "../../../server/consensus/engine.ts";
 import { type EngineKind, engines } from "../../../server/consensus/engines.ts";
-import { watched } from "../../../server/consensus/observed-engine.ts";
+import { withObserver } from "../../../server/consensus/observed-engine.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { InitialMember } from "../../../server/member/bootstrap.ts";
 import type { MemberOptions } from "../../../server/member/member-options.ts";
@@ -17,10 +17,10 @@ import { Timeline } from "../../virtual/timeline.ts";
 import type { Violation } from "../history.ts";
 import type { Plan } from "../plan/plan.ts";
 import { Trace } from "../trace.ts";
-import { Line } from "./client-link.ts";
+import { ClientLink } from "./client-link.ts";
 import { type WorldMember as Member, WorldMember } from "./member.ts";
-import { Front } from "./member-endpoint.ts";
-import { type MangleRates, mangled, unmangled } from "./message-faults.ts";
+import { MemberEndpoint } from "./member-endpoint.ts";
+import { type MessageFaultRates, NO_MESSAGE_FAULTS, withMessageFaults } from "./message-faults.ts";
 import { WorldObserver } from "./observer.ts";
 
 const PEER_PORT = 2380;
@@ -47,19 +47,19 @@ export class World {
   /** By slot; members that were removed stay. */
   readonly members: Member[] = [];
   /** What the nemesis sets. */
-  mangling: MangleRates = unmangled;
+  messageFaults: MessageFaultRates = NO_MESSAGE_FAULTS;
   /** Machines of programs that use the cluster. */
-  programHosts: readonly string[] = [];
+  clientHosts: readonly string[] = [];
   /** The first broken promise; the run ends with it. */
   violation: Violation | null = null;
   readonly #kind: EngineKind;
-  readonly #lineDraws: SeededRandom;
+  readonly #linkRandom: SeededRandom;
   readonly #random: SeededRandom;
 
   constructor({ plan, settle, keepLines }: WorldOptions) {
     this.plan = plan;
     this.#random = new SeededRandom(plan.seed ^ 0x77726c64);
-    this.#lineDraws = this.#stream();
+    this.#linkRandom = this.#stream();
     this.timeline = new Timeline(settle);
     this.trace = new Trace(() => this.timeline.now, keepLines);
     const { chunking, minDelayMs, maxDelayMs, electionMs } = plan.cluster;
@@ -75,13 +75,13 @@ export class World {
     const kind = engines.get(plan.cluster.engine);
     assert(kind !== undefined, `there is no engine "${plan.cluster.engine}"`);
     this.observer = new WorldObserver(this, kind);
-    this.#kind = mangled(watched(kind, this.observer), {
-      rates: () => this.mangling,
+    this.#kind = withMessageFaults(withObserver(kind, this.observer), {
+      rates: () => this.messageFaults,
       random: this.#stream(),
       later: (id, delayMs, run) => this.#laterIn(id, delayMs, run),
     });
-    const founders = Array.from({ length: plan.cluster.members }, (_, slot) => initialMember(slot));
-    for (const slot of founders.keys()) this.#add(slot, founders, "new");
+    const initialMembers = Array.from({ length: plan.cluster.members }, (_, slot) => initialMember(slot));
+    for (const slot of initialMembers.keys()) this.#add(slot, initialMembers, "new");
     for (const member of this.members) member.start();
   }
 
@@ -92,9 +92,9 @@ export class World {
 
   /** Makes a machine for a member that has been added to the cluster; it is not started yet. */
   join(): Member {
-    const living = this.members.filter(({ state }) => state !== "removed" && state !== "refusing");
+    const active = this.members.filter(({ state }) => state !== "removed" && state !== "refusing");
     const slot = this.members.length;
-    return this.#add(slot, [...living.map(({ slot: other }) => initialMember(other)), initialMember(slot)], "existing");
+    return this.#add(slot, [...active.map(({ slot: other }) => initialMember(other)), initialMember(slot)], "existing");
   }
 
   /** The peer URL of the member in a slot. */
@@ -135,19 +135,19 @@ export class World {
       slot,
       name,
       machine,
-      front: new Front(cluster.watchPaceMsPerWatcher, this.observer.marks),
+      endpoint: new MemberEndpoint(cluster.watchPaceMsPerWatcher, this.observer.marks),
       member: options,
       kind: this.#kind,
       tuning: cluster.tuning,
       later: (delayMs, run) => this.later(delayMs, run),
       events: {
-        note: ({ name: who }, what) => this.trace.note(who, what),
+        markSettled: ({ name: memberName }, description) => this.trace.note(memberName, description),
         violated: (_member, property, message) => this.violated(property, message),
-        toldRemoved: ({ id, name: who }) => {
+        exitedAsRemoved: ({ id, name: memberName }) => {
           if (this.observer.truth.keyspace.members.wasRemoved(id)) return;
-          this.violated("only removed members are told so", `${who} ended as removed, and was not`);
+          this.violated("only removed members are told so", `${memberName} ended as removed, and was not`);
         },
-        logger: (who) => this.#logger(who),
+        logger: (source) => this.#logger(source),
       },
     });
     this.members.push(member);
@@ -165,11 +165,11 @@ export class World {
       onEvent: (event) => marks.hit(event),
     };
     disk.onOperation = (_number, operation, path) => marks.diskOperation(operation, path);
-    this.calmDisk(member);
+    this.resetDiskLatency(member);
   }
 
   /** As quick as a disk of this plan is when nothing is wrong with it. */
-  calmDisk({ machine: { disk } }: Pick<Member, "machine">): void {
+  resetDiskLatency({ machine: { disk } }: Pick<Member, "machine">): void {
     const { writeMs, syncMs } = this.plan.cluster;
     disk.latency = { readMs: [0, writeMs], writeMs: [0, writeMs], syncMs: [syncMs / 10, syncMs] };
   }
@@ -179,16 +179,16 @@ export class World {
   }
 
   /** A client's way to one of the members that take part, whether it is up or not. */
-  lineTo(random: SeededRandom): Line {
+  linkToRandomMember(random: SeededRandom): ClientLink {
     const candidates = this.members.filter(({ state }) => state !== "removed" && state !== "refusing");
     const member = candidates[random.below(candidates.length)];
     assert(member !== undefined, "every member was removed");
-    return this.lineToMember(member);
+    return this.linkToMember(member);
   }
 
-  lineToMember(member: Member): Line {
+  linkToMember(member: Member): ClientLink {
     const { minDelayMs, maxDelayMs } = this.plan.cluster;
-    return new Line({ timeline: this.timeline, random: this.#lineDraws, member, minDelayMs, maxDelayMs });
+    return new ClientLink({ timeline: this.timeline, random: this.#linkRandom, member, minDelayMs, maxDelayMs });
   }
 
   /** What members take for enough. */
@@ -198,7 +198,7 @@ export class World {
   }
 
   /** The committed membership names it, whether it knows or not; before there is one, the founders take part. */
-  takesPart(member: Member): boolean {
+  isInCluster(member: Member): boolean {
     if (member.state === "removed") return false;
     const { index, keyspace } = this.observer.truth;
     return index === 0 ? member.slot < this.plan.cluster.members : keyspace.members.get(member.id) !== null;
@@ -229,19 +229,19 @@ export class World {
 
   #laterIn(id: MemberId, delayMs: number, run: (now: number) => void): void {
     const member = this.byId(id);
-    const life = member?.lives;
+    const incarnation = member?.incarnations;
     this.later(delayMs, () => {
-      if (member === null || member.lives !== life || !member.serving) return;
+      if (member === null || member.incarnations !== incarnation || !member.serving) return;
       member.enter(() => run(member.now()));
     });
   }
 
   #logger(member: Member): Logger {
-    const say = (_fields: Readonly<Record<string, unknown>>, message: string): void => {
+    const log = (_fields: Readonly<Record<string, unknown>>, message: string): void => {
       this.observer.logged(member, message);
       this.trace.note(member.name, message);
     };
-    return { debug: () => {}, info: say, warn: say, error: say };
+    return { debug: () => {}, info: log, warn: log, error: log };
   }
 }
 

@@ -9,9 +9,9 @@ import { streamFrom } from "../random.ts";
 import { Timeline } from "../timeline.ts";
 import { settle } from "./settle.ts";
 
-const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
+const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-export class MachineRoom {
+export class MachineFixture {
   readonly timeline: Timeline = new Timeline(settle);
   readonly random: SeededRandom;
   readonly network: VirtualNetwork;
@@ -27,17 +27,17 @@ export class MachineRoom {
   }
 
   boot(machine: VirtualMachine): Environment & { process: VirtualProcess } {
-    const { environment, process } = machine.boot(quiet);
+    const { environment, process } = machine.boot(silentLogger);
     return { ...environment, process };
   }
 
   /** What a promise comes to, with time going on until then. */
   async until<T>(promise: Promise<T>, withinMs = 60_000): Promise<T> {
     let settled = false;
-    const note = (): void => {
+    const markSettled = (): void => {
       settled = true;
     };
-    promise.then(note, note);
+    promise.then(markSettled, markSettled);
     if (!(await this.timeline.run(withinMs, () => settled))) throw new Error(`nothing came of it in ${withinMs} ms`);
     return promise;
   }

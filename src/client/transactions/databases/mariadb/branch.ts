@@ -10,7 +10,7 @@ import { isError, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
-import { OneAtATime } from "../../../../shared/node/serial-queue.ts";
+import { SerialQueue } from "../../../../shared/node/serial-queue.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
@@ -68,7 +68,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   readonly #xid: Xid;
   readonly #statementMs: number;
   readonly #deadline: number;
-  readonly #line = new OneAtATime();
+  readonly #line = new SerialQueue();
   #isOver = false;
   /** Done when the server's session is told to end. */
   #severed: Promise<void> | null = null;

@@ -9,7 +9,7 @@
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
-import { OneAtATime } from "../../../../shared/node/serial-queue.ts";
+import { SerialQueue } from "../../../../shared/node/serial-queue.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
@@ -63,7 +63,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   readonly #backend: BackendProcess;
   readonly #statementMs: number;
   readonly #deadline: number;
-  readonly #line = new OneAtATime();
+  readonly #line = new SerialQueue();
   #isOver = false;
   /** Done when the server's process is told to end. */
   #severed: Promise<void> | null = null;

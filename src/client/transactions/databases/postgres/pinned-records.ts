@@ -5,7 +5,7 @@
  * The coordinator creates the record while it prepares the branch, so that write waits until the branch is prepared.
  */
 
-import { OneAtATime } from "../../../../shared/node/serial-queue.ts";
+import { SerialQueue } from "../../../../shared/node/serial-queue.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { TransactionName } from "../../participant.ts";
 import { understood } from "../errors.ts";
@@ -18,7 +18,7 @@ import type { PostgresSession } from "./session.ts";
 interface Entry {
   /** Resolved when the branch is prepared, or has released its session. */
   readonly settled: PromiseWithResolvers<void>;
-  readonly uses: OneAtATime;
+  readonly uses: SerialQueue;
 }
 
 export class PinnedRecords {
@@ -31,7 +31,7 @@ export class PinnedRecords {
 
   /** Tracks a branch until its session is released. */
   add(transaction: TransactionName, session: PostgresSession): void {
-    const entry: Entry = { settled: Promise.withResolvers(), uses: new OneAtATime() };
+    const entry: Entry = { settled: Promise.withResolvers(), uses: new SerialQueue() };
     this.#entries.set(transaction, entry);
     session.onRelease = () => {
       if (this.#entries.get(transaction) === entry) this.#entries.delete(transaction);

@@ -7,8 +7,8 @@
 
 import type { Input } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
-import { type Advance, type ObservedGroup, type Property, violated } from "../../invariant-checks/property.ts";
-import { suffices } from "../../invariant-checks/quorum.ts";
+import { type CommitAdvance, type ObservedGroup, type Property, violated } from "../../invariant-checks/property.ts";
+import { isCommitQuorum } from "../../invariant-checks/quorum.ts";
 import { describeMembership, type Membership } from "../../membership.ts";
 import { Ballots } from "../ballots.ts";
 import { decodeHardState } from "../hard-state.ts";
@@ -21,7 +21,7 @@ class Acceptances {
   #ballots = new Ballots();
 
   /** @param from the first slot that is of interest. */
-  look({ durableState, durable }: ObservedMember, from: number): void {
+  record({ durableState, durable }: ObservedMember, from: number): void {
     if (durableState !== this.#state) {
       this.#state = durableState;
       this.#ballots = new Ballots(durableState === null ? [] : decodeHardState(durableState).runs);
@@ -44,36 +44,37 @@ export class ChosenInOneBallot implements Property {
   }
 
   started(member: ObservedMember): void {
-    this.#look(member);
+    this.#recordAcceptances(member);
   }
 
   stepped(member: ObservedMember, input: Input): void {
-    if (input.type === "durable") this.#look(member);
+    if (input.type === "durable") this.#recordAcceptances(member);
   }
 
-  #look(member: ObservedMember): void {
+  #recordAcceptances(member: ObservedMember): void {
     const known = this.#acceptances.get(member.id) ?? new Acceptances();
     this.#acceptances.set(member.id, known);
-    known.look(member, this.#group.committed.last + 1);
+    known.record(member, this.#group.committed.last + 1);
   }
 
-  advanced(member: ObservedMember, { to, news }: Advance): void {
-    if (news > to) return;
-    this.#look(member);
+  advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
+    if (firstNew > to) return;
+    this.#recordAcceptances(member);
     const { before, now, options } = member;
     const round = before.role === "leader" ? before.epoch : now.epoch;
-    for (let slot = news; slot <= to; slot++) {
+    for (let slot = firstNew; slot <= to; slot++) {
       const accepted = (id: bigint): boolean => (this.#acceptances.get(id)?.rounds[slot] ?? 0) >= round;
       // It counts, then changes the membership.
-      if ([before.membership, now.membership].some((membership) => suffices(membership, options, accepted))) continue;
-      const by = names(before.membership, accepted);
-      const what = `decides slot ${slot} in round ${round}, accepted there on the disks of ${by}`;
-      violated(this, member, `${what}: no quorum of ${describeMembership(before.membership)}`, { slot, round });
+      if ([before.membership, now.membership].some((membership) => isCommitQuorum(membership, options, accepted)))
+        continue;
+      const by = formatAcceptors(before.membership, accepted);
+      const description = `decides slot ${slot} in round ${round}, accepted there on the disks of ${by}`;
+      violated(this, member, `${description}: no quorum of ${describeMembership(before.membership)}`, { slot, round });
     }
   }
 }
 
-function names({ voters }: Membership, accepted: (id: bigint) => boolean): string {
+function formatAcceptors({ voters }: Membership, accepted: (id: bigint) => boolean): string {
   const ids = voters.filter(accepted).map((id) => id.toString(16));
   return ids.length === 0 ? "nobody" : ids.join(",");
 }

@@ -5,57 +5,57 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "../../invariant-checks/property.ts";
 
 /** A value in a slot, by content. */
-interface Held {
+interface SlotValue {
   readonly epoch: number;
   readonly fingerprint: number;
 }
 
-export class DecidedValuesStay implements Property {
+export class DecidedValuesStable implements Property {
   readonly name = "decided values stay";
   readonly source = "Lamport, Paxos Made Simple, P2c; CCF consensus spec, AppendOnlyProp";
   readonly #group: ObservedGroup;
   /** By member and slot. */
-  readonly #held = new Map<ObservedMember, Map<number, Held>>();
+  readonly #held = new Map<ObservedMember, Map<number, SlotValue>>();
 
   constructor(group: ObservedGroup) {
     this.#group = group;
   }
 
   started(member: ObservedMember, { entries }: EngineStart): void {
-    this.#held.set(member, new Map(entries.map((entry) => [entry.index, held(entry)])));
+    this.#held.set(member, new Map(entries.map((entry) => [entry.index, toSlotValue(entry)])));
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
     const slots = this.#held.get(member);
     if (write === null || slots === undefined) return;
     const { truncateFrom, snapshot, entries } = write;
-    const dropped: [number, Held][] = [];
+    const dropped: [number, SlotValue][] = [];
     if (truncateFrom !== null || snapshot !== null) {
       for (const [slot, value] of slots) {
         const covered = snapshot !== null && slot <= snapshot.index;
-        const goes = covered || snapshot !== null || (truncateFrom !== null && slot >= truncateFrom);
-        if (!goes) continue;
+        const isRemoved = covered || snapshot !== null || (truncateFrom !== null && slot >= truncateFrom);
+        if (!isRemoved) continue;
         slots.delete(slot);
         if (!covered) dropped.push([slot, value]);
       }
     }
-    for (const entry of entries) slots.set(entry.index, held(entry));
+    for (const entry of entries) slots.set(entry.index, toSlotValue(entry));
     for (const [slot, value] of dropped) {
       if (!this.#isDecided(slot, value) || same(slots.get(slot), value)) continue;
       violated(this, member, `replaces the value of epoch ${value.epoch} in slot ${slot}, which is decided`, { slot });
     }
   }
 
-  #isDecided(slot: number, { epoch, fingerprint: content }: Held): boolean {
+  #isDecided(slot: number, { epoch, fingerprint: content }: SlotValue): boolean {
     const { committed } = this.#group;
     return committed.epochAt(slot) === epoch && committed.fingerprintAt(slot) === content;
   }
 }
 
-function held(entry: Entry): Held {
+function toSlotValue(entry: Entry): SlotValue {
   return { epoch: entry.epoch, fingerprint: fingerprint(entry) };
 }
 
-function same(a: Held | undefined, b: Held): boolean {
+function same(a: SlotValue | undefined, b: SlotValue): boolean {
   return a !== undefined && a.epoch === b.epoch && a.fingerprint === b.fingerprint;
 }

@@ -8,7 +8,7 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
 import { decodeHardState, type HardState } from "../hard-state.ts";
 
-export class BallotsGrow implements Property {
+export class MonotonicBallots implements Property {
   readonly name = "ballots only grow";
   readonly source =
     "Paxos.tla, maxBal; trex AcceptPropertyTests; palantir/atlasdb#1508 (a wiped acceptor promises again)";

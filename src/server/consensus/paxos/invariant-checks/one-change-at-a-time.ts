@@ -6,7 +6,7 @@ import { type Effects, EntryKind } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "../../invariant-checks/property.ts";
 
-export class ChangesInTurn implements Property {
+export class OneChangeAtATime implements Property {
   readonly name = "changes of membership in turn";
   readonly source = "Lamport, Malkhi and Zhou, Reconfiguring a State Machine, §3 (R-alpha with alpha = 1)";
   readonly #group: ObservedGroup;
@@ -21,14 +21,14 @@ export class ChangesInTurn implements Property {
     for (const { index, kind, epoch } of write.entries) {
       if (kind !== EntryKind.membership) continue;
       if (now.lastIndex > index && now.commit < index) {
-        const what = `proposes slot ${now.lastIndex} behind the change in slot ${index}, which is not decided`;
-        violated(this, member, what, { index, commit: now.commit });
+        const description = `proposes slot ${now.lastIndex} behind the change in slot ${index}, which is not decided`;
+        violated(this, member, description, { index, commit: now.commit });
       }
       if (epoch !== now.epoch || member.ledEpoch !== now.epoch) continue;
       const decidedEpoch = this.#group.committed.epochAt(now.commit);
       if (decidedEpoch === now.epoch) continue;
-      const what = `changes the membership in slot ${index} before a value of its round ${now.epoch} is decided`;
-      violated(this, member, what, { index, decidedEpoch });
+      const description = `changes the membership in slot ${index} before a value of its round ${now.epoch} is decided`;
+      violated(this, member, description, { index, decidedEpoch });
     }
   }
 }

@@ -7,7 +7,7 @@ import { type Property, violated } from "../../invariant-checks/property.ts";
 import { Ballots } from "../ballots.ts";
 import { decodeHardState } from "../hard-state.ts";
 
-export class OneValueABallot implements Property {
+export class OneValuePerBallot implements Property {
   readonly name = "one value a ballot and slot";
   readonly source = "Lamport, The Part-Time Parliament, B3; Voting.tla, OneValuePerBallot";
   /** By slot: the values of each round. */
@@ -22,7 +22,7 @@ export class OneValueABallot implements Property {
     // What it says now it may have to take back, and nobody counts it.
     if (write === null || member.engine.status.untrusted) return;
     if (write.state === null) {
-      for (const entry of write.entries) this.#look(member, entry);
+      for (const entry of write.entries) this.#check(member, entry);
       return;
     }
     const { runs } = decodeHardState(write.state);
@@ -30,17 +30,17 @@ export class OneValueABallot implements Property {
     const { firstIndex, lastIndex } = member.now;
     for (let slot = Math.max(firstIndex, runs[0]?.from ?? 1); slot <= lastIndex; slot++) {
       const entry = member.engine.entryAt(slot);
-      if (entry !== null) this.#look(member, entry);
+      if (entry !== null) this.#check(member, entry);
     }
   }
 
-  #look(member: ObservedMember, entry: Entry): void {
+  #check(member: ObservedMember, entry: Entry): void {
     const { index, kind } = entry;
     const round = this.#ballots.get(member)?.at(index) ?? 0;
     const isHole = kind === EntryKind.hole;
     if (isHole !== (round === 0) && (isHole || index > member.now.commit)) {
-      const what = isHole ? "a hole" : `a value of epoch ${entry.epoch}`;
-      violated(this, member, `has ${what} in slot ${index}, accepted in round ${round}`, { slot: index, round });
+      const description = isHole ? "a hole" : `a value of epoch ${entry.epoch}`;
+      violated(this, member, `has ${description} in slot ${index}, accepted in round ${round}`, { slot: index, round });
     }
     if (round === 0) return;
     const value = fingerprint(entry);

@@ -10,17 +10,17 @@ import { createMembership } from "../../membership.ts";
 import { encodeHardState, type HardState, noHardState } from "../hard-state.ts";
 import { change, command, noop } from "../testing/harness.ts";
 import { ChosenInOneBallot } from "./chosen-in-one-ballot.ts";
-import { DecidedValuesStay } from "./decided-values-stable.ts";
-import { BallotsGrow } from "./monotonic-ballots.ts";
+import { DecidedValuesStable } from "./decided-values-stable.ts";
+import { MonotonicBallots } from "./monotonic-ballots.ts";
 import { Nontriviality } from "./nontriviality.ts";
-import { ChangesInTurn } from "./one-change-at-a-time.ts";
-import { OneValueABallot } from "./one-value-per-ballot.ts";
+import { OneChangeAtATime } from "./one-change-at-a-time.ts";
+import { OneValuePerBallot } from "./one-value-per-ballot.ts";
 import { SlotConsistency } from "./slot-consistency.ts";
 
 /** A member whose log is what the test says. */
-class Pretender {
+class FakeMember {
   readonly id: bigint;
-  readonly life = 1;
+  readonly incarnation = 1;
   readonly loss = "none";
   durableState: Uint8Array | null = null;
   ledEpoch = 0;
@@ -36,7 +36,7 @@ class Pretender {
   }
 
   /** Holds these from slot 1 on, decided up to `commit`. */
-  holds(entries: Entry[], commit = 0): ObservedMember {
+  withLog(entries: Entry[], commit = 0): ObservedMember {
     this.entries = entries;
     Object.assign(this.now, { lastIndex: entries.length, commit });
     return this.member;
@@ -66,11 +66,11 @@ function group(entries: readonly Entry[] = []): ObservedGroup {
   return { members: new Map(), committed, latestLeaderEpoch: 0 };
 }
 
-function violates(property: { readonly name: string }, words: RegExp, act: () => void): void {
+function assertViolation(property: { readonly name: string }, pattern: RegExp, act: () => void): void {
   assert.throws(act, (error: unknown) => {
     assert.ok(error instanceof SafetyViolation, String(error));
     assert.equal(error.property, property.name);
-    assert.match(error.message, words);
+    assert.match(error.message, pattern);
     return true;
   });
 }
@@ -78,78 +78,78 @@ function violates(property: { readonly name: string }, words: RegExp, act: () =>
 describe("Paxos's properties", () => {
   it("slot consistency: two values are decided in a slot", () => {
     const property = new SlotConsistency();
-    const [one, other] = [new Pretender(1n), new Pretender(2n)];
+    const [one, other] = [new FakeMember(1n), new FakeMember(2n)];
     const first = [command(1, 1), command(2, 2)];
-    property.started(one.holds(first, 1), start());
-    property.advanced(one.holds(first, 2), { from: 2, to: 2, news: 2 });
-    property.advanced(other.holds(first, 2), { from: 1, to: 2, news: 3 });
-    const wrong = other.holds([command(1, 1), noop(2, 2)], 2);
-    violates(property, /decides another value in slot 2 than member 1 did/, () =>
-      property.advanced(wrong, { from: 2, to: 2, news: 3 }),
+    property.started(one.withLog(first, 1), start());
+    property.advanced(one.withLog(first, 2), { from: 2, to: 2, firstNew: 2 });
+    property.advanced(other.withLog(first, 2), { from: 1, to: 2, firstNew: 3 });
+    const wrong = other.withLog([command(1, 1), noop(2, 2)], 2);
+    assertViolation(property, /decides another value in slot 2 than member 1 did/, () =>
+      property.advanced(wrong, { from: 2, to: 2, firstNew: 3 }),
     );
   });
 
   it("nontriviality: a value is decided that nobody proposed, or a hole", () => {
     const property = new Nontriviality(group());
-    const leader = new Pretender(1n);
-    const given = command(1, 1);
-    property.started(leader.holds([given], 1));
+    const leader = new FakeMember(1n);
+    const initial = command(1, 1);
+    property.started(leader.withLog([initial], 1));
     const value = command(2, 2);
     property.stepped(leader.member, { type: "propose", id: 5, epoch: 2, data: value.data });
     const accepted = { accepted: [{ id: 5, epoch: 2, index: 2 }] };
     property.drained(leader.member, { ...writing({}), ...accepted });
-    property.advanced(leader.holds([given, value], 2), { from: 1, to: 2, news: 1 });
-    violates(property, /decides a value of epoch 2 that nobody proposed in slot 3/, () =>
-      property.advanced(leader.holds([given, value, command(2, 3, "made up")], 3), { from: 3, to: 3, news: 3 }),
+    property.advanced(leader.withLog([initial, value], 2), { from: 1, to: 2, firstNew: 1 });
+    assertViolation(property, /decides a value of epoch 2 that nobody proposed in slot 3/, () =>
+      property.advanced(leader.withLog([initial, value, command(2, 3, "made up")], 3), { from: 3, to: 3, firstNew: 3 }),
     );
     const hole = { epoch: 2, index: 3, kind: EntryKind.hole, data: new Uint8Array(0) };
-    violates(property, /decides a hole in slot 3/, () =>
-      property.advanced(leader.holds([given, value, hole], 3), { from: 3, to: 3, news: 3 }),
+    assertViolation(property, /decides a hole in slot 3/, () =>
+      property.advanced(leader.withLog([initial, value, hole], 3), { from: 3, to: 3, firstNew: 3 }),
     );
   });
 
   it("ballots only grow: an acceptor takes a promise back, or accepts above it", () => {
-    const property = new BallotsGrow();
-    const member = new Pretender(1n);
+    const property = new MonotonicBallots();
+    const member = new FakeMember(1n);
     property.started(member.member, start({ state: state({ round: 5 }) }));
-    violates(property, /writes round 4 over 5/, () =>
+    assertViolation(property, /writes round 4 over 5/, () =>
       property.drained(member.member, writing({ state: state({ round: 4 }) })),
     );
     member.durableState = state({ round: 5 });
-    violates(property, /comes back with round 3, its disk had promised 5/, () =>
+    assertViolation(property, /comes back with round 3, its disk had promised 5/, () =>
       property.starting(member.member, start({ state: state({ round: 3 }) })),
     );
     const above = encodeHardState({ ...noHardState, round: 6, runs: [{ from: 2, round: 7 }] });
-    violates(property, /writes what cannot be: .* round 7: promised is 6/, () =>
+    assertViolation(property, /writes what cannot be: .* round 7: promised is 6/, () =>
       property.drained(member.member, writing({ state: above })),
     );
   });
 
   it("one value a ballot and slot: two acceptors have two values of a round, or a hole that was accepted", () => {
-    const property = new OneValueABallot();
-    const [one, other] = [new Pretender(1n), new Pretender(2n)];
+    const property = new OneValuePerBallot();
+    const [one, other] = [new FakeMember(1n), new FakeMember(2n)];
     const runs = [{ from: 1, round: 5 }];
     for (const each of [one, other]) property.started(each.member, start({ state: state({ round: 5, runs }) }));
     const a = command(5, 1, "a");
-    property.drained(one.holds([a]), writing({ entries: [a] }));
-    property.drained(other.holds([a]), writing({ entries: [a] }));
+    property.drained(one.withLog([a]), writing({ entries: [a] }));
+    property.drained(other.withLog([a]), writing({ entries: [a] }));
     const b = command(5, 1, "b");
-    violates(property, /accepts another value in slot 1 in round 5/, () =>
-      property.drained(other.holds([b]), writing({ entries: [b], state: state({ round: 6, runs }) })),
+    assertViolation(property, /accepts another value in slot 1 in round 5/, () =>
+      property.drained(other.withLog([b]), writing({ entries: [b], state: state({ round: 6, runs }) })),
     );
     const hole = { epoch: 5, index: 1, kind: EntryKind.hole, data: new Uint8Array(0) };
-    violates(property, /has a hole in slot 1, accepted in round 5/, () =>
-      property.drained(one.holds([hole]), writing({ entries: [hole] })),
+    assertViolation(property, /has a hole in slot 1, accepted in round 5/, () =>
+      property.drained(one.withLog([hole]), writing({ entries: [hole] })),
     );
   });
 
   it("chosen in one ballot: a leader decides what others accepted in an older round", () => {
     const property = new ChosenInOneBallot(group([command(1, 1)]));
     const membership = createMembership([1n, 2n, 3n]);
-    const [leader, peer, late] = [1n, 2n, 3n].map((id) => Object.assign(new Pretender(id), disk(4, 3))) as [
-      Pretender,
-      Pretender,
-      Pretender,
+    const [leader, peer, late] = [1n, 2n, 3n].map((id) => Object.assign(new FakeMember(id), disk(4, 3))) as [
+      FakeMember,
+      FakeMember,
+      FakeMember,
     ];
     const led = { role: "leader", epoch: 5, commit: 1, firstIndex: 1, lastIndex: 3, membership };
     Object.assign(leader, { before: led, options: {}, now: led });
@@ -157,41 +157,43 @@ describe("Paxos's properties", () => {
     // The leader and one other: a quorum, whatever the third has.
     for (const each of [leader, peer]) Object.assign(each, disk(5, 2));
     for (const each of [leader, peer]) property.stepped(each.member, { type: "durable", write: 1 });
-    property.advanced(leader.member, { from: 2, to: 2, news: 2 });
+    property.advanced(leader.member, { from: 2, to: 2, firstNew: 2 });
     Object.assign(leader, disk(5, 3));
-    violates(property, /decides slot 3 in round 5, accepted there on the disks of 1: no quorum/, () =>
-      property.advanced(leader.member, { from: 3, to: 3, news: 3 }),
+    assertViolation(property, /decides slot 3 in round 5, accepted there on the disks of 1: no quorum/, () =>
+      property.advanced(leader.member, { from: 3, to: 3, firstNew: 3 }),
     );
   });
 
   it("decided values stay: an acceptor replaces one, or drops it behind a snapshot", () => {
     const entries = [command(1, 1), command(2, 2), command(2, 3)];
-    const property = new DecidedValuesStay(group(entries));
-    const member = new Pretender(1n);
+    const property = new DecidedValuesStable(group(entries));
+    const member = new FakeMember(1n);
     property.started(member.member, start({ entries }));
     // Written again as it was.
     property.drained(member.member, writing({ truncateFrom: 2, entries: entries.slice(1) }));
-    violates(property, /replaces the value of epoch 2 in slot 2, which is decided/, () =>
+    assertViolation(property, /replaces the value of epoch 2 in slot 2, which is decided/, () =>
       property.drained(member.member, writing({ truncateFrom: 2, entries: [noop(2, 2), command(2, 3)] })),
     );
     property.started(member.member, start({ entries }));
     const snapshot = { index: 2, epoch: 2, membership: createMembership([1n]) };
-    violates(property, /in slot 3, which is decided/, () => property.drained(member.member, writing({ snapshot })));
+    assertViolation(property, /in slot 3, which is decided/, () =>
+      property.drained(member.member, writing({ snapshot })),
+    );
   });
 
   it("changes in turn: a leader proposes behind a change, or begins one too early", () => {
     const three = createMembership([1n, 2n, 3n]);
-    const property = new ChangesInTurn(group([command(1, 1)]));
-    const leader = new Pretender(1n);
+    const property = new OneChangeAtATime(group([command(1, 1)]));
+    const leader = new FakeMember(1n);
     leader.now.role = "leader";
     leader.now.epoch = 2;
     const entries = [command(1, 1), change(2, 2, three), noop(2, 3)];
-    violates(property, /proposes slot 3 behind the change in slot 2, which is not decided/, () =>
-      property.drained(leader.holds(entries, 1), writing({ entries: entries.slice(1) })),
+    assertViolation(property, /proposes slot 3 behind the change in slot 2, which is not decided/, () =>
+      property.drained(leader.withLog(entries, 1), writing({ entries: entries.slice(1) })),
     );
     leader.ledEpoch = 2;
-    violates(property, /changes the membership in slot 2 before a value of its round 2 is decided/, () =>
-      property.drained(leader.holds(entries.slice(0, 2), 1), writing({ entries: entries.slice(1, 2) })),
+    assertViolation(property, /changes the membership in slot 2 before a value of its round 2 is decided/, () =>
+      property.drained(leader.withLog(entries.slice(0, 2), 1), writing({ entries: entries.slice(1, 2) })),
     );
   });
 });

@@ -2,7 +2,7 @@
 import type { EngineStart } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
-import { type Advance, type Property, violated } from "../../invariant-checks/property.ts";
+import { type CommitAdvance, type Property, violated } from "../../invariant-checks/property.ts";
 
 export class SlotConsistency implements Property {
   readonly name = "slot consistency";
@@ -11,14 +11,14 @@ export class SlotConsistency implements Property {
   readonly #decided: ({ readonly epoch: number; readonly fingerprint: number; readonly by: bigint } | undefined)[] = [];
 
   started(member: ObservedMember, { snapshot }: EngineStart): void {
-    this.#look(member, (snapshot?.index ?? 0) + 1, member.now.commit);
+    this.#check(member, (snapshot?.index ?? 0) + 1, member.now.commit);
   }
 
-  advanced(member: ObservedMember, { from, to }: Advance): void {
-    this.#look(member, from, to);
+  advanced(member: ObservedMember, { from, to }: CommitAdvance): void {
+    this.#check(member, from, to);
   }
 
-  #look(member: ObservedMember, from: number, to: number): void {
+  #check(member: ObservedMember, from: number, to: number): void {
     for (let slot = Math.max(from, member.now.firstIndex); slot <= to; slot++) {
       const entry = member.engine.entryAt(slot);
       if (entry === null) continue;

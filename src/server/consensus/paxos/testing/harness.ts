@@ -15,11 +15,11 @@ export interface Sent {
   readonly message: Message;
 }
 
-export interface SoloEffects extends Effects {
+export interface HarnessEffects extends Effects {
   readonly sent: readonly Sent[];
 }
 
-export interface SoloSetup {
+export interface HarnessSetup {
   readonly voters?: readonly MemberId[];
   readonly learners?: readonly MemberId[];
   readonly options?: Partial<EngineOptions>;
@@ -63,12 +63,12 @@ export function storedSlots(slots: readonly (readonly [number, number] | null)[]
 }
 
 /** Member 1 with peers; knows who votes from slot 1, unless it joins with nothing (`voters: []`). */
-export class Solo {
+export class PaxosHarness {
   readonly engine: Paxos;
   now = 1000;
   #write = 0;
 
-  constructor(setup: SoloSetup = {}) {
+  constructor(setup: HarnessSetup = {}) {
     const { voters = [1n, 2n, 3n], learners = [], slots = [] } = setup;
     const first = voters.length > 0 ? [change(1, 1, createMembership(voters, learners))] : [];
     const { entries, runs } = storedSlots(slots);
@@ -80,37 +80,37 @@ export class Solo {
   }
 
   /** Feeds an input and takes the effects. */
-  step(input: Input): SoloEffects {
+  step(input: Input): HarnessEffects {
     this.engine.step(input, this.now);
     return this.take();
   }
 
-  take(): SoloEffects {
+  take(): HarnessEffects {
     const effects = this.engine.effects();
     if (effects.write !== null) this.#write = effects.write.number;
     const sent = effects.messages.map(({ to, after, pieces }) => ({ to, after, ...decodeMessage(joined(pieces)) }));
     return { ...effects, sent };
   }
 
-  receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): SoloEffects {
+  receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): HarnessEffects {
     const round = this.engine.status.epoch;
     const phase2 = envelope.phase2 ?? 0;
-    const whole = { round, incarnation: 7, priority: 0, untrusted: false, stalled: false, ...envelope, phase2 };
-    return this.step({ type: "message", from, bytes: joined(encodeMessage(whole, message)) });
+    const fullEnvelope = { round, incarnation: 7, priority: 0, untrusted: false, stalled: false, ...envelope, phase2 };
+    return this.step({ type: "message", from, bytes: joined(encodeMessage(fullEnvelope, message)) });
   }
 
   /** Everything written so far is on disk. */
-  sync(): SoloEffects {
+  sync(): HarnessEffects {
     return this.step({ type: "durable", write: this.#write });
   }
 
-  tick(ms: number): SoloEffects {
+  tick(ms: number): HarnessEffects {
     this.now += ms;
     return this.step({ type: "tick" });
   }
 
   /** Lets time pass in small ticks until the member surveys or prepares. */
-  timeOut(): SoloEffects {
+  timeOut(): HarnessEffects {
     for (let i = 0; i < 200; i++) {
       const effects = this.tick(25);
       if (this.engine.status.role !== "follower") return effects;
@@ -119,12 +119,12 @@ export class Solo {
   }
 
   /** Times out and is let through by these: the effects in which it prepares. */
-  stand(yes: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): SoloEffects {
+  campaign(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
     let effects = this.timeOut();
-    for (const from of yes) {
+    for (const from of supporters) {
       if (this.engine.status.role !== "preCandidate") break;
-      const asked = this.engine.status.epoch + 1;
-      effects = this.receive(from, { type: "surveyResponse", asked, granted: true }, envelope);
+      const requestedRound = this.engine.status.epoch + 1;
+      effects = this.receive(from, { type: "surveyResponse", requestedRound, granted: true }, envelope);
     }
     return effects;
   }
@@ -134,7 +134,7 @@ export class Solo {
     from: MemberId,
     report: { first?: number; decided?: number; slots?: readonly ReportedSlot[] } = {},
     envelope: Partial<Envelope> = {},
-  ): SoloEffects {
+  ): HarnessEffects {
     const { slots = [], decided = 1 } = report;
     const first = report.first ?? this.engine.status.commit + 1;
     return this.receive(
@@ -145,11 +145,11 @@ export class Solo {
   }
 
   /** Becomes leader with the empty promises of these peers; the effects of the moment it wins. */
-  lead(yes: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): SoloEffects {
-    this.stand(yes, envelope);
+  lead(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
+    this.campaign(supporters, envelope);
     this.sync();
     const first = this.engine.status.commit + 1;
-    for (const from of yes) {
+    for (const from of supporters) {
       const effects = this.promise(from, { first }, envelope);
       if (this.engine.status.role === "leader") return effects;
     }
@@ -157,45 +157,45 @@ export class Solo {
   }
 
   /** A peer holds everything up to `held`. */
-  accepted(from: MemberId, held: number, envelope: Partial<Envelope> = {}, session = 1): SoloEffects {
+  accepted(from: MemberId, held: number, envelope: Partial<Envelope> = {}, session = 1): HarnessEffects {
     return this.receive(from, { type: "accepted", session, held }, envelope);
   }
 
   /** Leads and has decided a value of its round. */
-  settle(yes: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): SoloEffects {
-    this.lead(yes, envelope);
+  settle(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
+    this.lead(supporters, envelope);
     this.sync();
     let effects = this.take();
-    for (const from of yes) effects = this.accepted(from, this.engine.status.lastIndex, envelope);
+    for (const from of supporters) effects = this.accepted(from, this.engine.status.lastIndex, envelope);
     return effects;
   }
 
-  propose(text = "x"): SoloEffects {
+  propose(text = "x"): HarnessEffects {
     const { epoch } = this.engine.status;
     return this.step({ type: "propose", id: 1, epoch, data: new TextEncoder().encode(text) });
   }
 
   /** Leader `from` of a round sends values. */
-  accept(from: MemberId, round: number, entries: readonly Entry[], decided = 0): SoloEffects {
+  accept(from: MemberId, round: number, entries: readonly Entry[], decided = 0): HarnessEffects {
     const first = entries[0]?.index ?? 1;
     return this.receive(from, { type: "accept", session: 1, first, decided, entries }, { round });
   }
 
-  prepare(from: MemberId, round: number, first: number, transfer = false): SoloEffects {
+  prepare(from: MemberId, round: number, first: number, transfer = false): HarnessEffects {
     return this.receive(from, { type: "prepare", first, transfer }, { round });
   }
 
   /** What the slots hold: `epoch/index`, `-` for a hole, with `=` in front of what is a no-op. */
   get slots(): string[] {
     const { engine } = this;
-    const words: string[] = [];
+    const descriptions: string[] = [];
     for (let index = 2; index <= engine.status.lastIndex; index++) {
       const entry = engine.entryAt(index);
       if (entry === null) continue;
-      const mark = entry.kind === EntryKind.noop ? "=" : entry.kind === EntryKind.membership ? "+" : "";
-      words.push(entry.kind === EntryKind.hole ? "-" : `${mark}${entry.epoch}/${index}`);
+      const prefix = entry.kind === EntryKind.noop ? "=" : entry.kind === EntryKind.membership ? "+" : "";
+      descriptions.push(entry.kind === EntryKind.hole ? "-" : `${prefix}${entry.epoch}/${index}`);
     }
-    return words;
+    return descriptions;
   }
 }
 

@@ -15,7 +15,7 @@ export interface Call {
   refused: Refusal | null;
   /** Of a read: what the engine said it may be answered at, and what the member answered. */
   readIndex: number | null;
-  answer: string | null;
+  result: string | null;
 }
 
 export class Clients {
@@ -33,14 +33,14 @@ export class Clients {
   }
 
   /** Begins a call that a script speaks of at most as the last one. */
-  beginUnnamed(words: string, member: MemberId): number {
+  beginUnnamed(description: string, member: MemberId): number {
     return this.#calls.push({
-      name: words,
+      name: description,
       member,
       position: null,
       refused: null,
       readIndex: null,
-      answer: null,
+      result: null,
     });
   }
 
@@ -61,28 +61,28 @@ export class Clients {
   }
 
   /** Reads of this member that its engine let pass, and that it has not answered. */
-  *readable(member: MemberId): Generator<Call> {
+  *pendingReads(member: MemberId): Generator<Call> {
     for (const call of this.#calls) {
-      if (call.member === member && call.readIndex !== null && call.answer === null) yield call;
+      if (call.member === member && call.readIndex !== null && call.result === null) yield call;
     }
   }
 
   /** The member's process ended: nobody there remembers what was asked. */
-  forget(member: MemberId): void {
-    for (const call of this.#calls) if (call.member === member && call.answer === null) call.readIndex = null;
+  dropPendingReads(member: MemberId): void {
+    for (const call of this.#calls) if (call.member === member && call.result === null) call.readIndex = null;
   }
 
-  noteCommitted(entry: Entry): void {
+  recordCommitted(entry: Entry): void {
     this.committed[entry.index - 1] ??= entry;
   }
 
   /** Whether a proposal took effect; "lost": another entry is committed in its place; "open": not decided yet. */
-  fateOf(name: string): "committed" | "lost" | "open" {
+  outcomeOf(name: string): "committed" | "lost" | "open" {
     const { position } = this.byName(name);
     if (position === null) return "open";
-    const there = this.committed[position.index - 1];
-    if (there === undefined) return "open";
-    return there.epoch === position.epoch ? "committed" : "lost";
+    const entry = this.committed[position.index - 1];
+    if (entry === undefined) return "open";
+    return entry.epoch === position.epoch ? "committed" : "lost";
   }
 
   /** What a state machine answers that has applied everything up to `index`: the last value that was put. */

@@ -5,24 +5,24 @@ import { EntryKind } from "../../engine.ts";
 import type { EngineKind } from "../../engines.ts";
 import { decodeMembershipEntry, describeMembership } from "../../membership.ts";
 
-export interface Wording {
+export interface ProtocolFormat {
   readonly kind: EngineKind;
-  readonly message: (bytes: Uint8Array) => WordedMessage;
+  readonly message: (bytes: Uint8Array) => FormattedMessage;
   /** The engine's own durable state. */
   readonly state: (bytes: Uint8Array) => string;
 }
 
-export interface WordedMessage {
+export interface FormattedMessage {
   /** As the protocol calls it: what scripts hold, deliver and lose by. */
   readonly type: string;
   /** Without sender and receiver: `[3] append 3/4 x after 2/3, commit 2`. */
-  readonly words: string;
+  readonly text: string;
   /** Goes back and forth all the time and says nothing new: left out while time passes. */
   readonly routine: boolean;
 }
 
 /** `3/4`: epoch, then index. */
-export function place({ epoch, index }: Position): string {
+export function formatPosition({ epoch, index }: Position): string {
   return `${epoch}/${index}`;
 }
 
@@ -36,22 +36,22 @@ export function decodeValue(data: Uint8Array): string {
 }
 
 /** `2/3 x`, `2/2 no-op`, `2/4 voters 1,2`. */
-export function wordEntry(entry: Entry): string {
+export function formatEntry(entry: Entry): string {
   switch (entry.kind) {
     case EntryKind.command:
-      return `${place(entry)} ${decodeValue(entry.data)}`;
+      return `${formatPosition(entry)} ${decodeValue(entry.data)}`;
     case EntryKind.noop:
-      return `${place(entry)} no-op`;
+      return `${formatPosition(entry)} no-op`;
     case EntryKind.hole:
-      return `${place(entry)} hole`;
+      return `${formatPosition(entry)} hole`;
     case EntryKind.membership:
-      return `${place(entry)} ${describeMembership(decodeMembershipEntry(entry.data).membership)}`;
+      return `${formatPosition(entry)} ${describeMembership(decodeMembershipEntry(entry.data).membership)}`;
   }
 }
 
 /** Entries in words; of a long run of commands only the ends. */
-export function wordEntries(entries: readonly Entry[]): string {
+export function formatEntries(entries: readonly Entry[]): string {
   const [first, last] = [entries[0], entries.at(-1)];
-  if (entries.length <= 6 || first === undefined || last === undefined) return entries.map(wordEntry).join(", ");
-  return `${wordEntry(first)} ... ${wordEntry(last)} (${entries.length} entries)`;
+  if (entries.length <= 6 || first === undefined || last === undefined) return entries.map(formatEntry).join(", ");
+  return `${formatEntry(first)} ... ${formatEntry(last)} (${entries.length} entries)`;
 }

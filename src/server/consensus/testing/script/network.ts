@@ -12,10 +12,10 @@ export interface Packet {
   /** As the protocol calls it. */
   readonly type: string;
   /** In words, for transcripts. */
-  readonly words: string;
-  readonly arrive: () => void;
+  readonly text: string;
+  readonly onDelivered: () => void;
   /** It will never arrive. */
-  readonly lose: () => void;
+  readonly onDropped: () => void;
 }
 
 /** Which packets are meant; null: any. */
@@ -25,7 +25,7 @@ export interface Filter {
   readonly to: MemberId | null;
 }
 
-export type Fate = "sent" | "held" | "lost";
+export type SendOutcome = "sent" | "held" | "lost";
 
 export class Network {
   /** What scripts hold back, oldest first. */
@@ -40,7 +40,7 @@ export class Network {
   }
 
   /** Mends one way, and nothing is lost on it any more. */
-  mend(from: MemberId, to: MemberId): void {
+  restore(from: MemberId, to: MemberId): void {
     this.#cut.delete(`${from} ${to}`);
   }
 
@@ -74,9 +74,9 @@ export class Network {
   }
 
   /** What becomes of a packet that is being sent; keeps it if it is to be held. */
-  offer(packet: Packet): Fate {
-    if (this.isCut(packet.from, packet.to) || this.#losing.some((filter) => fits(filter, packet))) return "lost";
-    if (!this.#holding.some((filter) => fits(filter, packet))) return "sent";
+  offer(packet: Packet): SendOutcome {
+    if (this.isCut(packet.from, packet.to) || this.#losing.some((filter) => matches(filter, packet))) return "lost";
+    if (!this.#holding.some((filter) => matches(filter, packet))) return "sent";
     this.held.push(packet);
     return "held";
   }
@@ -86,9 +86,9 @@ export class Network {
    * @throws ScriptError if there is none, listing what is held.
    */
   find(filter: Filter): Packet[] {
-    const found = this.held.filter((packet) => fits(filter, packet));
+    const found = this.held.filter((packet) => matches(filter, packet));
     if (found.length > 0) return found;
-    const list = this.held.map(({ from, to, words }) => `    ${from} -> ${to} ${words}`).join("\n");
+    const list = this.held.map(({ from, to, text }) => `    ${from} -> ${to} ${text}`).join("\n");
     throw new ScriptError(
       `no ${describeFilter(filter)} is held${list === "" ? ": nothing is" : `. These are:\n${list}`}`,
     );
@@ -101,7 +101,7 @@ export class Network {
   }
 }
 
-function fits(filter: Filter, packet: Packet): boolean {
+function matches(filter: Filter, packet: Packet): boolean {
   return (
     (filter.type === null || filter.type === packet.type) &&
     (filter.from === null || filter.from === packet.from) &&

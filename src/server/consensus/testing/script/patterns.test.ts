@@ -28,21 +28,21 @@ describe("a pattern", () => {
 });
 
 describe("commands", () => {
-  const heard: string[] = [];
+  const executed: string[] = [];
   const commands = new Commands<null>([
-    { pattern: "crash {member}", does: "", run: (_, slots) => heard.push(`crash ${slots.member()}`) },
-    { pattern: "wait {span}", does: "", run: () => heard.push("wait") },
+    { pattern: "crash {member}", description: "", run: (_, slots) => executed.push(`crash ${slots.member()}`) },
+    { pattern: "wait {span}", description: "", run: () => executed.push("wait") },
   ]);
 
   it("are found by how they read", () => {
-    commands.carryOut(null, "crash 2");
-    commands.carryOut(null, "wait 1 s");
-    assert.deepEqual(heard, ["crash 2", "wait"]);
+    commands.execute(null, "crash 2");
+    commands.execute(null, "wait 1 s");
+    assert.deepEqual(executed, ["crash 2", "wait"]);
   });
 
   it("that do not exist are answered with the nearest ones", () => {
     assert.throws(
-      () => commands.carryOut(null, "wait long"),
+      () => commands.execute(null, "wait long"),
       /no command reads like this: wait long\n.*\n {4}wait \{span\}$/,
     );
   });

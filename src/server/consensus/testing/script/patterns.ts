@@ -106,7 +106,7 @@ export function compilePattern(pattern: string): (line: string) => Slots | null 
 export interface Command<Subject> {
   readonly pattern: string;
   /** In one sentence, for the reference in src/server/consensus/scenarios/README.md. */
-  readonly does: string;
+  readonly description: string;
   readonly run: (subject: Subject, slots: Slots) => void;
   /** How much of what follows is recorded. Default: everything. */
   readonly detail?: "news" | "nothing";
@@ -122,13 +122,13 @@ export class Commands<Subject> {
     this.#compiled = all.map((command) => ({ command, match: compilePattern(command.pattern) }));
   }
 
-  carryOut(subject: Subject, line: string): void {
-    const { command, slots } = this.read(line);
+  execute(subject: Subject, line: string): void {
+    const { command, slots } = this.parse(line);
     command.run(subject, slots);
   }
 
   /** @throws ScriptError if no command reads like this, showing those that are nearest. */
-  read(line: string): { readonly command: Command<Subject>; readonly slots: Slots } {
+  parse(line: string): { readonly command: Command<Subject>; readonly slots: Slots } {
     for (const { command, match } of this.#compiled) {
       const slots = match(line);
       if (slots !== null) return { command, slots };

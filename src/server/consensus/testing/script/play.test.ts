@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { judge, play, rewrite } from "./play.ts";
+import { describeFailures, play, rewrite } from "./play.ts";
 import { parseScenario, type Scenario } from "./scenario-file.ts";
 
 const script = (...steps: string[]): Scenario =>
   parseScenario(["# Title", "# scenario 1", "# source none", "# Why.", "", ...steps, ""].join("\n"));
-const run = (...steps: string[]): string | null => judge(script(...steps), play(script(...steps)));
+const run = (...steps: string[]): string | null => describeFailures(script(...steps), play(script(...steps)));
 const recorded = (...steps: string[]): string[] => {
   const scenario = script(...steps);
   return rewrite(scenario, play(scenario)).trimEnd().split("\n").slice(5);
@@ -36,16 +36,13 @@ describe("a scenario that is played", () => {
   });
 
   it("fails where the engines do something else, showing both", () => {
-    const complaint = run("cluster 1 voter", "elect 1", "> 1: leader in epoch 7, log to 2, commit 2");
-    assert.match(complaint ?? "", /^Title\nWhy\.\n\nline 7: elect 1\n {4}- .*epoch 7.*\n {4}\+ .*epoch 2/);
+    const report = run("cluster 1 voter", "elect 1", "> 1: leader in epoch 7, log to 2, commit 2");
+    assert.match(report ?? "", /^Title\nWhy\.\n\nline 7: elect 1\n {4}- .*epoch 7.*\n {4}\+ .*epoch 2/);
   });
 
   it("fails where a statement does not hold, showing how all stand", () => {
-    const complaint = run("cluster 3 voters", "expect 1 leads");
-    assert.match(
-      complaint ?? "",
-      /line 7: expect 1 leads\nthe role of 1 is follower, expected leader\n {4}1: follower/,
-    );
+    const report = run("cluster 3 voters", "expect 1 leads");
+    assert.match(report ?? "", /line 7: expect 1 leads\nthe role of 1 is follower, expected leader\n {4}1: follower/);
   });
 
   it("fails where a step cannot be carried out, and says what to do", () => {

@@ -2,17 +2,17 @@
 import { engines } from "../../engines.ts";
 import { decodeHardState } from "../../raft/hard-state.ts";
 import { decodeMessage, type Envelope, type Message } from "../../raft/messages.ts";
-import { place, type WordedMessage, type Wording, wordEntries } from "./format.ts";
+import { type FormattedMessage, formatEntries, formatPosition, type ProtocolFormat } from "./format.ts";
 
 const kind = engines.get("raft");
 if (kind === undefined) throw new RangeError("there is no engine called raft");
 
-export const raftWording: Wording = {
+export const raftFormat: ProtocolFormat = {
   kind,
-  message: (bytes): WordedMessage => {
+  message: (bytes): FormattedMessage => {
     const { envelope, message } = decodeMessage(bytes);
-    const words = `[${envelope.epoch}] ${wordMessage(message)}${wordStance(envelope)}`;
-    return { type: message.type, words, routine: isRoutine(message) };
+    const text = `[${envelope.epoch}] ${formatMessage(message)}${formatSenderFlags(envelope)}`;
+    return { type: message.type, text, routine: isRoutine(message) };
   },
   state: (bytes): string => {
     const { epoch, vote, untrusted, promiseMs } = decodeHardState(bytes);
@@ -22,37 +22,37 @@ export const raftWording: Wording = {
 };
 
 function isRoutine(message: Message): boolean {
-  if (message.type === "heartbeat") return message.answer && !message.trusted;
+  if (message.type === "heartbeat") return message.wantsResponse && !message.trusted;
   return message.type === "heartbeatResponse";
 }
 
-function wordStance({ untrusted, stalled }: Envelope): string {
+function formatSenderFlags({ untrusted, stalled }: Envelope): string {
   return `${untrusted ? " (untrusted)" : ""}${stalled ? " (stalled)" : ""}`;
 }
 
-const inSession = (session: number): string => (session === 1 ? "" : `, session ${session}`);
+const sessionSuffix = (session: number): string => (session === 1 ? "" : `, session ${session}`);
 
-function wordMessage(m: Message): string {
+function formatMessage(m: Message): string {
   switch (m.type) {
     case "append": {
-      const entries = m.entries.length === 0 ? "nothing" : wordEntries(m.entries);
-      const after = place({ epoch: m.prevEpoch, index: m.prevIndex });
-      return `append ${entries} after ${after}, commit ${m.commit}${inSession(m.session)}`;
+      const entries = m.entries.length === 0 ? "nothing" : formatEntries(m.entries);
+      const after = formatPosition({ epoch: m.prevEpoch, index: m.prevIndex });
+      return `append ${entries} after ${after}, commit ${m.commit}${sessionSuffix(m.session)}`;
     }
     case "appendResponse": {
-      if (m.ok) return `appendResponse: holds up to ${m.index}${inSession(m.session)}`;
-      const hint = place({ epoch: m.hintEpoch, index: m.hintIndex });
-      return `appendResponse: not after ${m.index}, at best after ${hint}${inSession(m.session)}`;
+      if (m.ok) return `appendResponse: holds up to ${m.index}${sessionSuffix(m.session)}`;
+      const hint = formatPosition({ epoch: m.hintEpoch, index: m.hintIndex });
+      return `appendResponse: not after ${m.index}, at best after ${hint}${sessionSuffix(m.session)}`;
     }
     case "heartbeat": {
-      const commit = place({ epoch: m.commitEpoch, index: m.commitIndex });
-      return `heartbeat${m.answer ? ` ${m.round}` : ""}, commit ${commit}${m.trusted ? ", trusted again" : ""}`;
+      const commit = formatPosition({ epoch: m.commitEpoch, index: m.commitIndex });
+      return `heartbeat${m.wantsResponse ? ` ${m.round}` : ""}, commit ${commit}${m.trusted ? ", trusted again" : ""}`;
     }
     case "heartbeatResponse":
-      return `heartbeatResponse ${m.round}${m.promiseMs > 0 ? `, promises ${m.promiseMs} ms` : ""}${inSession(m.session)}`;
+      return `heartbeatResponse ${m.round}${m.promiseMs > 0 ? `, promises ${m.promiseMs} ms` : ""}${sessionSuffix(m.session)}`;
     case "preVote":
     case "vote": {
-      const log = place({ epoch: m.lastEpoch, index: m.lastIndex });
+      const log = formatPosition({ epoch: m.lastEpoch, index: m.lastIndex });
       return `${m.type}, log ends ${log}${m.transfer ? ", asked by the leader" : ""}`;
     }
     case "preVoteResponse":

@@ -5,22 +5,25 @@ import { setupParts } from "./setup.ts";
 
 interface Row {
   readonly pattern: string;
-  readonly does: string;
+  readonly description: string;
 }
 
 function table(title: string, prefix: string, rows: readonly Row[]): string {
-  const lines = rows.map(({ pattern, does }) => `| \`${prefix}${pattern}\` | ${does} |`);
+  const lines = rows.map(({ pattern, description }) => `| \`${prefix}${pattern}\` | ${description} |`);
   return [`### ${title}`, "", "| reads | does |", "| --- | --- |", ...lines].join("\n");
 }
 
 /** As Markdown, from the first heading on. */
 export function reference(): string {
-  const engine = { pattern: "engine {name}", does: "Which protocol plays: `raft`, also if nothing is said." };
+  const engine = { pattern: "engine {name}", description: "Which protocol plays: `raft`, also if nothing is said." };
   const cluster = {
     pattern: "cluster {parts}",
-    does: "Founds one: `cluster 3 voters, lease reads`. Another begins anew.",
+    description: "Founds one: `cluster 3 voters, lease reads`. Another begins anew.",
   };
-  const quietly = { pattern: "quietly {command}", does: "Carries it out and records only how members stand then." };
+  const quietly = {
+    pattern: "quietly {command}",
+    description: "Carries it out and records only how members stand then.",
+  };
   return [
     table("The cluster", "", [engine, cluster]),
     table("In a `cluster` line, separated by commas", "", setupParts),

@@ -38,7 +38,7 @@ export interface Scenario {
   readonly numbers: readonly number[];
   readonly source: string;
   /** What goes wrong in a wrong implementation. */
-  readonly why: string;
+  readonly description: string;
   /** The whole file, head included, in order. */
   readonly parts: readonly (Step | Prose)[];
 }
@@ -66,13 +66,13 @@ export function parseScenario(text: string): Scenario {
       parts.push({ kind: "step", line: at + 1, text: line.trim(), output });
     }
   }
-  return { ...parseHead(parts), parts };
+  return { ...parseHeader(parts), parts };
 }
 
-function parseHead(parts: readonly (Step | Prose)[]): Omit<Scenario, "parts"> {
+function parseHeader(parts: readonly (Step | Prose)[]): Omit<Scenario, "parts"> {
   const end = parts.findIndex((part) => part.kind === "step" || part.text === "");
-  const head = parts.slice(0, end < 0 ? parts.length : end).map((part) => part.text.replace(/^#\s?/, ""));
-  const [title = "", ...rest] = head;
+  const header = parts.slice(0, end < 0 ? parts.length : end).map((part) => part.text.replace(/^#\s?/, ""));
+  const [title = "", ...rest] = header;
   if (title === "") throw new ScriptError("line 1: a scenario begins with its title in a comment: # Title");
   const numbersLine = rest.find((line) => /^scenario\s/.test(line));
   if (numbersLine === undefined || !/^scenario\s+\d+(, \d+)*$/.test(numbersLine)) {
@@ -83,12 +83,12 @@ function parseHead(parts: readonly (Step | Prose)[]): Omit<Scenario, "parts"> {
   const source = [(rest[sourceAt] as string).replace(/^source\s+/, "")];
   let at = sourceAt + 1;
   while (rest[at]?.startsWith(" ") === true) source.push((rest[at++] as string).trim());
-  const why = rest.slice(at).join("\n").trim();
-  if (why === "") {
+  const description = rest.slice(at).join("\n").trim();
+  if (description === "") {
     throw new ScriptError(`"${title}": after the source, the head must say what goes wrong in a wrong implementation`);
   }
   const numbers = (numbersLine.match(/\d+/g) ?? []).map(Number);
-  return { title, numbers, source: source.join(" "), why };
+  return { title, numbers, source: source.join(" "), description };
 }
 
 /** The file's text with other recorded lines: `outputOf` gives those of each step. */

@@ -9,28 +9,28 @@ import type { MemberId } from "../../../../environment.ts";
 import { InvariantViolation } from "../../../../errors.ts";
 import type { Effects, Engine, EngineOptions, Entry, Input, Outbound } from "../../engine.ts";
 import type { EngineKind } from "../../engines.ts";
-import type { DiskTruth } from "../../invariant-checks/commit-rule.ts";
+import type { DiskProbe } from "../../invariant-checks/commit-rule.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import { Properties } from "../../invariant-checks/properties.ts";
 import { createMembership, describeMembership } from "../../membership.ts";
-import { watched } from "../../observed-engine.ts";
+import { withObserver } from "../../observed-engine.ts";
 import { joined } from "../cluster.ts";
 import { defaultEngine } from "../cluster-options.ts";
 import { SimMember } from "../sim-member.ts";
 import { Clients } from "./clients.ts";
-import type { Wording } from "./format.ts";
-import { type Fate, Network, type Packet } from "./network.ts";
+import type { ProtocolFormat } from "./format.ts";
+import { Network, type Packet, type SendOutcome } from "./network.ts";
 import { ScriptError } from "./scenario-file.ts";
-import { Transcript, wordEffects, wordStatus } from "./transcript.ts";
+import { formatEffects, formatStatus, Transcript } from "./transcript.ts";
 
-export interface BenchSetup {
+export interface ScriptedClusterSetup {
   readonly voters: readonly MemberId[];
   readonly learners: readonly MemberId[];
   /** Started with nothing, to be added later. */
   readonly joiners: readonly MemberId[];
   readonly engine: Partial<EngineOptions>;
   /** The safety properties look on. */
-  readonly watched: boolean;
+  readonly checkSafety: boolean;
 }
 
 /** Members get a tick this often, in ms of true time. */
@@ -38,34 +38,34 @@ export const tickMs = 25;
 /** More events without time passing than any script needs: somebody answers somebody for ever. */
 const maxEvents = 20_000;
 /** Longer than any election timeout of a script. */
-const maxPatienceMs = 60_000;
+const maxTimeoutWaitMs = 60_000;
 
-export class Bench {
+export class ScriptedCluster {
   readonly members: Map<MemberId, SimMember> = new Map();
   readonly network: Network = new Network();
   readonly clients: Clients = new Clients();
   readonly transcript: Transcript = new Transcript();
-  readonly wording: Wording;
+  readonly format: ProtocolFormat;
   readonly #properties: Properties | null;
   time = 0;
-  readonly #setup: BenchSetup;
+  readonly #setup: ScriptedClusterSetup;
   readonly #kind: EngineKind;
   #work: (() => void)[] = [];
-  #wakes: { readonly at: number; readonly id: MemberId; readonly life: number }[] = [];
+  #wakes: { readonly at: number; readonly id: MemberId; readonly incarnation: number }[] = [];
   /** Messages that leave with the drain under way, in words. */
-  #leaving: string[] = [];
+  #sentLines: string[] = [];
   /** Given out as committed, not applied yet. */
   readonly #unapplied = new Map<MemberId, Entry[]>();
   readonly #applyingHeld = new Set<MemberId>();
   /** The member did something with its last input. */
   #acted = false;
 
-  constructor(wording: Wording, setup: BenchSetup) {
-    this.wording = wording;
+  constructor(format: ProtocolFormat, setup: ScriptedClusterSetup) {
+    this.format = format;
     this.#setup = setup;
-    this.#properties = setup.watched ? new Properties(wording.kind) : null;
-    this.#kind = this.#properties === null ? wording.kind : watched(wording.kind, this.#properties);
-    this.#lookAtDisks(true);
+    this.#properties = setup.checkSafety ? new Properties(format.kind) : null;
+    this.#kind = this.#properties === null ? format.kind : withObserver(format.kind, this.#properties);
+    this.#setDiskChecks(true);
     const first = this.#kind.genesis(createMembership(setup.voters, setup.learners), new Uint8Array(0));
     for (const id of [...setup.voters, ...setup.learners, ...setup.joiners]) {
       const member = new SimMember(id);
@@ -94,14 +94,14 @@ export class Bench {
   }
 
   /** How each member stands, and who takes part in its view; in words. */
-  standing(): Map<MemberId, { readonly words: string; readonly members: string }> {
-    const standing = new Map<MemberId, { words: string; members: string }>();
+  statuses(): Map<MemberId, { readonly text: string; readonly members: string }> {
+    const statuses = new Map<MemberId, { text: string; members: string }>();
     for (const [id, { engine }] of this.members) {
-      const words = engine === null ? "down" : wordStatus(engine.status);
+      const text = engine === null ? "down" : formatStatus(engine.status);
       const members = engine === null ? "" : describeMembership(engine.status.membership);
-      standing.set(id, { words, members });
+      statuses.set(id, { text, members });
     }
-    return standing;
+    return statuses;
   }
 
   // Time and events
@@ -120,14 +120,14 @@ export class Bench {
       const tick = (Math.floor(this.time / tickMs) + 1) * tickMs;
       const wake = Math.min(...this.#wakes.map(({ at }) => at));
       this.time = Math.min(end, tick, Math.max(wake, this.time));
-      for (const { id, life } of this.#dueWakes()) {
-        if (this.member(id).life === life) this.#tick(id);
+      for (const { id, incarnation } of this.#dueWakes()) {
+        if (this.member(id).incarnation === incarnation) this.#tick(id);
       }
       if (this.time === tick) for (const id of this.members.keys()) this.#tick(id);
     }
   }
 
-  #dueWakes(): { readonly id: MemberId; readonly life: number }[] {
+  #dueWakes(): { readonly id: MemberId; readonly incarnation: number }[] {
     const due = this.#wakes.filter(({ at }) => at <= this.time);
     if (due.length > 0) this.#wakes = this.#wakes.filter(({ at }) => at > this.time);
     return due;
@@ -141,11 +141,11 @@ export class Bench {
   /** Time passes, and only this member's process gets to notice, until it does something about it. */
   timeOut(id: MemberId): void {
     this.engine(id);
-    const end = this.time + maxPatienceMs;
+    const end = this.time + maxTimeoutWaitMs;
     this.#acted = false;
     while (!this.#acted) {
       this.time += tickMs;
-      if (this.time > end) throw new ScriptError(`member ${id} does nothing for ${maxPatienceMs} ms`);
+      if (this.time > end) throw new ScriptError(`member ${id} does nothing for ${maxTimeoutWaitMs} ms`);
       this.feed(id, { type: "tick" });
     }
     this.settle();
@@ -163,7 +163,7 @@ export class Bench {
   /** A member that finds its own state impossible stops; any other error is one of the test. */
   #halt(member: SimMember, error: unknown): void {
     if (!(error instanceof InvariantViolation)) throw error;
-    this.transcript.say(`${member.id} stops: ${error.message}`);
+    this.transcript.record(`${member.id} stops: ${error.message}`);
     member.stop(0);
   }
 
@@ -176,7 +176,7 @@ export class Bench {
       ...defaultEngine,
       ...this.#setup.engine,
       id,
-      seed: Number(id) * 1000 + member.life,
+      seed: Number(id) * 1000 + member.incarnation,
     };
     this.#unapplied.set(id, []);
     member.start(this.#kind.create, options, this.time);
@@ -187,11 +187,11 @@ export class Bench {
   crash(id: MemberId, keeping = 0): void {
     const member = this.member(id);
     this.engine(id);
-    const { underway } = member.disk;
-    if (keeping > underway.length)
-      throw new ScriptError(`member ${id} has ${underway.length} writes under way, not ${keeping}`);
+    const { inFlight } = member.disk;
+    if (keeping > inFlight.length)
+      throw new ScriptError(`member ${id} has ${inFlight.length} writes under way, not ${keeping}`);
     member.stop(keeping);
-    this.clients.forget(id);
+    this.clients.dropPendingReads(id);
   }
 
   /** SIGSTOP: inputs wait. */
@@ -217,10 +217,10 @@ export class Bench {
 
   /** Completes writes under way, all or the first `count`. */
   sync(id: MemberId, count: number = Number.POSITIVE_INFINITY): void {
-    const { underway } = this.member(id).disk;
-    if (count !== Number.POSITIVE_INFINITY && count > underway.length)
-      throw new ScriptError(`member ${id} has ${underway.length} writes under way, not ${count}`);
-    const last = underway[Math.min(count, underway.length) - 1];
+    const { inFlight } = this.member(id).disk;
+    if (count !== Number.POSITIVE_INFINITY && count > inFlight.length)
+      throw new ScriptError(`member ${id} has ${inFlight.length} writes under way, not ${count}`);
+    const last = inFlight[Math.min(count, inFlight.length) - 1];
     if (last !== undefined) this.feed(id, { type: "durable", write: last.number });
   }
 
@@ -238,37 +238,37 @@ export class Bench {
     const member = this.member(id);
     const meta = member.snapshotMeta;
     member.disk.publish({ meta, hash: member.hash });
-    this.transcript.say(`${id} takes snapshot ${meta.epoch}/${meta.index}`);
+    this.transcript.record(`${id} takes snapshot ${meta.epoch}/${meta.index}`);
     this.feed(id, { type: "compact", snapshot: meta, upTo: Math.max(0, meta.index - keep) });
     member.disk.release(meta.index);
   }
 
   /** A fault takes what was durable from the disk of a member that is down. */
-  spoil(id: MemberId, harm: (disk: SimMember["disk"]) => void): void {
+  damageDisk(id: MemberId, damage: (disk: SimMember["disk"]) => void): void {
     const member = this.member(id);
     if (member.up) throw new ScriptError(`member ${id} is running: crash it first`);
-    harm(member.disk);
+    damage(member.disk);
     this.#properties?.lost(id);
-    this.#lookAtDisks(false);
+    this.#setDiskChecks(false);
   }
 
   /** Whether the commit rule asks the disks, which must not lose anything then. */
-  #lookAtDisks(look: boolean): void {
+  #setDiskChecks(enabled: boolean): void {
     if (this.#properties === null) return;
-    const holds: DiskTruth = (id, { index, epoch }) => this.members.get(id)?.disk.holds(index, epoch) === true;
-    this.#properties.diskTruth = look ? holds : null;
+    const holds: DiskProbe = (id, { index, epoch }) => this.members.get(id)?.disk.holds(index, epoch) === true;
+    this.#properties.diskProbe = enabled ? holds : null;
   }
 
   /** Brings a packet to its receiver. */
   deliver(packet: Packet): void {
-    this.#work.push(packet.arrive);
+    this.#work.push(packet.onDelivered);
   }
 
   // Carrying effects out
 
   readonly #events = {
     send: (member: SimMember, message: Outbound): void => this.#send(member, message),
-    effects: (member: SimMember, effects: Effects): void => this.#carryOut(member, effects),
+    effects: (member: SimMember, effects: Effects): void => this.#handleEffects(member, effects),
   };
 
   #send(member: SimMember, message: Outbound): void {
@@ -276,40 +276,40 @@ export class Bench {
     const from = member.id;
     this.#properties?.sent(from, message);
     const bytes = joined(message.pieces);
-    const { type, words, routine } = this.wording.message(bytes);
-    const arrive = (): void => this.feed(to, { type: "message", from, bytes });
-    const fate = this.#offer({ from, to, type, words, arrive, lose: () => undefined });
+    const { type, text, routine } = this.format.message(bytes);
+    const onDelivered = (): void => this.feed(to, { type: "message", from, bytes });
+    const outcome = this.#offer({ from, to, type, text, onDelivered, onDropped: () => undefined });
     this.#acted = true;
-    if (routine && fate !== "held" && this.transcript.detail === "news") return;
-    this.#leaving.push(`${from} -> ${to} ${words}${fate === "sent" ? "" : ` (${fate})`}`);
+    if (routine && outcome !== "held" && this.transcript.detail === "news") return;
+    this.#sentLines.push(`${from} -> ${to} ${text}${outcome === "sent" ? "" : ` (${outcome})`}`);
   }
 
-  #offer(packet: Packet): Fate {
-    const fate = this.members.get(packet.to)?.up === true ? this.network.offer(packet) : "lost";
-    if (fate === "sent") this.#work.push(packet.arrive);
-    else if (fate === "lost") packet.lose();
-    return fate;
+  #offer(packet: Packet): SendOutcome {
+    const outcome = this.members.get(packet.to)?.up === true ? this.network.offer(packet) : "lost";
+    if (outcome === "sent") this.#work.push(packet.onDelivered);
+    else if (outcome === "lost") packet.onDropped();
+    return outcome;
   }
 
-  #carryOut(member: SimMember, effects: Effects): void {
-    const { id, life } = member;
+  #handleEffects(member: SimMember, effects: Effects): void {
+    const { id, incarnation } = member;
     const { clients, transcript } = this;
     for (const { id: call, epoch, index } of effects.accepted) clients.byId(call).position = { epoch, index };
     for (const { id: call, reason } of effects.refused) clients.byId(call).refused = reason;
     for (const { id: call, index } of effects.reads) clients.byId(call).readIndex = index;
-    const leaving = this.#leaving;
-    this.#leaving = [];
-    for (const line of wordEffects(id, effects, leaving, clients, this.wording)) transcript.say(line);
+    const sentLines = this.#sentLines;
+    this.#sentLines = [];
+    for (const line of formatEffects(id, effects, sentLines, clients, this.format)) transcript.record(line);
     if (effects.write !== null) {
       const { number } = effects.write;
       this.#acted = true;
       if (Number.isFinite(member.diskDelayMs)) {
-        this.#work.push(() => member.life === life && this.feed(id, { type: "durable", write: number }));
+        this.#work.push(() => member.incarnation === incarnation && this.feed(id, { type: "durable", write: number }));
       }
     }
     if (effects.wakeAt !== null) {
       const at = this.time + Math.max(0, (effects.wakeAt - member.clock(this.time)) / member.rate) + 1e-6;
-      this.#wakes.push({ at, id, life });
+      this.#wakes.push({ at, id, incarnation });
     }
     if (effects.installSnapshot !== null) {
       this.#unapplied.set(id, []);
@@ -317,7 +317,7 @@ export class Bench {
       this.#properties?.applied(id, member.applied, member.hash);
     }
     for (const entry of effects.committed) {
-      clients.noteCommitted(entry);
+      clients.recordCommitted(entry);
       this.#unapplied.get(id)?.push(entry);
     }
     for (const { to, index } of effects.sendSnapshot) this.#sendSnapshot(member, to, index);
@@ -326,7 +326,7 @@ export class Bench {
 
   /** The owner's part: applies what was given out, then answers the reads that waited for it. */
   #apply(member: SimMember): void {
-    const { id, life } = member;
+    const { id, incarnation } = member;
     if (!this.#applyingHeld.has(id)) {
       const entries = this.#unapplied.get(id)?.splice(0) ?? [];
       for (const entry of entries) {
@@ -337,27 +337,27 @@ export class Bench {
       }
       const { applied } = member;
       if (entries.length > 0) {
-        this.#work.push(() => member.life === life && this.feed(id, { type: "applied", index: applied }));
+        this.#work.push(() => member.incarnation === incarnation && this.feed(id, { type: "applied", index: applied }));
       }
     }
-    for (const call of this.clients.readable(id)) {
+    for (const call of this.clients.pendingReads(id)) {
       if ((call.readIndex ?? 0) > member.applied) continue;
-      call.answer = this.clients.valueAt(member.applied);
-      this.transcript.say(`${id} answers ${call.name}: ${call.answer}`);
+      call.result = this.clients.valueAt(member.applied);
+      this.transcript.record(`${id} answers ${call.name}: ${call.result}`);
     }
   }
 
   #sendSnapshot(member: SimMember, to: MemberId, index: number): void {
-    const { id: from, life } = member;
+    const { id: from, incarnation } = member;
     const file = member.disk.snapshot;
     const report = (ok: boolean): void => {
-      if (member.life === life) this.feed(from, { type: "snapshotSent", to, index, ok });
+      if (member.incarnation === incarnation) this.feed(from, { type: "snapshotSent", to, index, ok });
     };
-    const lose = (): void => {
+    const onDropped = (): void => {
       this.#work.push(() => report(false));
     };
-    if (file === null || file.meta.index < index) return lose();
-    const arrive = (): void => {
+    if (file === null || file.meta.index < index) return onDropped();
+    const onDelivered = (): void => {
       const target = this.member(to);
       if (!target.up) return report(false);
       target.disk.publish(file);
@@ -365,8 +365,8 @@ export class Bench {
       this.feed(to, { type: "snapshotReceived", from, snapshot: file.meta });
       report(true);
     };
-    const words = `snapshot ${file.meta.epoch}/${file.meta.index}`;
-    const fate = this.#offer({ from, to, type: "snapshot", words, arrive, lose });
-    this.transcript.say(`${from} -> ${to} ${words}${fate === "sent" ? "" : ` (${fate})`}`);
+    const text = `snapshot ${file.meta.epoch}/${file.meta.index}`;
+    const outcome = this.#offer({ from, to, type: "snapshot", text, onDelivered, onDropped });
+    this.transcript.record(`${from} -> ${to} ${text}${outcome === "sent" ? "" : ` (${outcome})`}`);
   }
 }

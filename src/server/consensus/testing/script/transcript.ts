@@ -1,7 +1,7 @@
 /** What the engines of a bench do, in lines: what a scenario records. */
 import type { Effects, Status } from "../../engine.ts";
 import type { Clients } from "./clients.ts";
-import { place, type Wording, wordEntries, wordEntry } from "./format.ts";
+import { formatEntries, formatEntry, formatPosition, type ProtocolFormat } from "./format.ts";
 
 /** news: without what goes back and forth all the time; nothing: only how the members stand in the end. */
 export type Detail = "everything" | "news" | "nothing";
@@ -10,7 +10,7 @@ export class Transcript {
   detail: Detail = "everything";
   #lines: string[] = [];
 
-  say(line: string): void {
+  record(line: string): void {
     if (this.detail !== "nothing") this.#lines.push(line);
   }
 
@@ -23,47 +23,48 @@ export class Transcript {
 }
 
 /** The effects of one drain in lines. `sent` are the messages that left with it, in words already. */
-export function wordEffects(
+export function formatEffects(
   member: bigint,
   effects: Effects,
   sent: readonly string[],
   clients: Clients,
-  wording: Wording,
+  format: ProtocolFormat,
 ): string[] {
   const lines: string[] = [];
   for (const { level, message } of effects.notices)
     lines.push(`${member}${level === "warn" ? " warns" : ""}: ${message}`);
   for (const { id, epoch, index } of effects.accepted)
-    lines.push(`${member} takes ${clients.byId(id).name} as ${place({ epoch, index })}`);
+    lines.push(`${member} takes ${clients.byId(id).name} as ${formatPosition({ epoch, index })}`);
   for (const { id, reason } of effects.refused) lines.push(`${member} refuses ${clients.byId(id).name}: ${reason}`);
-  if (effects.installSnapshot !== null) lines.push(`${member} installs snapshot ${place(effects.installSnapshot)}`);
-  const write = wordWrite(effects, wording);
+  if (effects.installSnapshot !== null)
+    lines.push(`${member} installs snapshot ${formatPosition(effects.installSnapshot)}`);
+  const write = formatWrite(effects, format);
   if (write !== null) lines.push(`${member} writes ${write}`);
   lines.push(...sent);
-  if (effects.committed.length > 0) lines.push(`${member} commits ${wordEntries(effects.committed)}`);
+  if (effects.committed.length > 0) lines.push(`${member} commits ${formatEntries(effects.committed)}`);
   for (const { id, index } of effects.reads) lines.push(`${member} may answer ${clients.byId(id).name} at ${index}`);
   for (const { to, index } of effects.sendSnapshot)
     lines.push(`${member} wants ${to} to get a snapshot, ${index} or later`);
   return lines;
 }
 
-function wordWrite({ write }: Effects, wording: Wording): string | null {
+function formatWrite({ write }: Effects, format: ProtocolFormat): string | null {
   if (write === null) return null;
   const parts: string[] = [];
-  if (write.snapshot !== null) parts.push(`anew behind snapshot ${place(write.snapshot)}`);
+  if (write.snapshot !== null) parts.push(`anew behind snapshot ${formatPosition(write.snapshot)}`);
   if (write.truncateFrom !== null) parts.push(`drop from ${write.truncateFrom}`);
   if (write.entries.length > 0)
-    parts.push(write.entries.length > 6 ? wordEntries(write.entries) : write.entries.map(wordEntry).join(", "));
-  if (write.state !== null) parts.push(wording.state(write.state));
+    parts.push(write.entries.length > 6 ? formatEntries(write.entries) : write.entries.map(formatEntry).join(", "));
+  if (write.state !== null) parts.push(format.state(write.state));
   return `#${write.number}: ${parts.join("; ")}`;
 }
 
 /** `leader in epoch 2, log to 5, commit 4` */
-export function wordStatus(status: Status): string {
+export function formatStatus(status: Status): string {
   const { role, leader, epoch, lastIndex, commit, settled, untrusted, diskStalled } = status;
-  const what = role === "follower" ? (leader === 0n ? "follower of nobody" : `follower of ${leader}`) : role;
+  const roleText = role === "follower" ? (leader === 0n ? "follower of nobody" : `follower of ${leader}`) : role;
   const flags = `${role === "leader" && !settled ? ", not settled" : ""}${untrusted ? ", untrusted" : ""}${
     diskStalled ? ", disk stalled" : ""
   }`;
-  return `${what} in epoch ${epoch}, log to ${lastIndex}, commit ${commit}${flags}`;
+  return `${roleText} in epoch ${epoch}, log to ${lastIndex}, commit ${commit}${flags}`;
 }

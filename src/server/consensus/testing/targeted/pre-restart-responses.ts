@@ -2,31 +2,31 @@
  * Answers to a member's former life reach the new one, which asks the same things again: whatever it numbers from one in
  * each life is answered by what was true before (etcd-io/etcd#20418).
  */
-import { plays } from "../message-parts.ts";
-import type { Stage } from "../scenario-context.ts";
+import { isInCategory } from "../message-parts.ts";
+import type { ScenarioContext } from "../scenario-context.ts";
 
-export function echoes(stage: Stage): void {
-  const { random, cluster } = stage;
-  const leader = stage.calm();
+export function echoes(context: ScenarioContext): void {
+  const { random, cluster } = context;
+  const leader = context.stabilize();
   if (leader === 0n) return;
-  const forgetful = stage.oneOf(stage.ids);
-  const heldMs = random.between(50, 600);
-  let reborn = false;
+  const target = context.oneOf(context.ids);
+  const delayMs = random.between(50, 600);
+  let restarted = false;
   // What shows the new life that there is a leader comes in time.
-  cluster.network.holdUp = (_from, to, { type }) =>
-    !reborn && to === forgetful && !plays("leadership", type) ? heldMs : 0;
-  const ask = (): void => {
-    if (stage.acts(forgetful)) cluster.read(forgetful);
+  cluster.network.extraDelayMs = (_from, to, { type }) =>
+    !restarted && to === target && !isInCategory("leadership", type) ? delayMs : 0;
+  const read = (): void => {
+    if (context.isRunning(target)) cluster.read(target);
   };
-  for (let turns = 1 + random.below(6); turns > 0; turns--) {
-    ask();
+  for (let remaining = 1 + random.below(6); remaining > 0; remaining--) {
+    read();
     cluster.run(random.between(0, 8));
   }
-  cluster.restart(forgetful);
-  reborn = true;
-  stage.inSteps(heldMs + 100, 15, () => {
-    const acting = stage.actingLeader();
-    if (acting !== 0n && random.chance(0.4)) stage.propose(acting, 1);
-    if (random.chance(0.4)) ask();
+  cluster.restart(target);
+  restarted = true;
+  context.inSteps(delayMs + 100, 15, () => {
+    const acting = context.actingLeader();
+    if (acting !== 0n && random.chance(0.4)) context.propose(acting, 1);
+    if (random.chance(0.4)) read();
   });
 }

@@ -10,7 +10,7 @@ export class Agreement extends Deliveries implements Property {
   /** By how many were delivered before it. */
   readonly #delivered: (number | undefined)[] = [];
 
-  protected override look(member: ObservedMember, { index, epoch }: Entry): void {
+  protected override checkDelivery(member: ObservedMember, { index, epoch }: Entry): void {
     const known = this.#delivered[index];
     if (known === undefined) this.#delivered[index] = epoch;
     else if (known !== epoch) {

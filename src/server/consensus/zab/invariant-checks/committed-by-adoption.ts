@@ -1,8 +1,8 @@
 import type { MemberId } from "../../../../environment.ts";
 import type { EngineStart } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
-import { type Advance, type ObservedGroup, type Property, violated } from "../../invariant-checks/property.ts";
-import { suffices } from "../../invariant-checks/quorum.ts";
+import { type CommitAdvance, type ObservedGroup, type Property, violated } from "../../invariant-checks/property.ts";
+import { isCommitQuorum } from "../../invariant-checks/quorum.ts";
 import { currentEpochOf } from "./current-epoch.ts";
 
 /**
@@ -26,11 +26,11 @@ export class CommittedByAdoption implements Property {
 
   /** The next start may find less, where a disk lost what it had: it counted rightly until then. */
   starting(member: ObservedMember, _start: EngineStart): void {
-    this.#look(member);
+    this.#adoptedEpoch(member);
   }
 
-  advanced(member: ObservedMember, { to, news }: Advance): void {
-    if (news > to) return;
+  advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
+    if (firstNew > to) return;
     const { before, now, options } = member;
     const epoch = before.role === "leader" ? before.epoch : now.role === "leader" ? now.epoch : null;
     // Who commits without leading is the commit rule's.
@@ -38,21 +38,26 @@ export class CommittedByAdoption implements Property {
     const entryEpoch = member.engine.entryAt(to)?.epoch ?? 0;
     const counts = (id: MemberId): boolean => {
       const peer = this.#group.members.get(id);
-      if (peer === undefined || this.#look(peer) < epoch) return false;
-      if (peer.snapshot.index >= to || peer.durable.holds(to, entryEpoch)) return true;
-      return peer.lostLogs.some((log) => log.holds(to, entryEpoch));
+      if (peer === undefined || this.#adoptedEpoch(peer) < epoch) return false;
+      if (peer.snapshot.index >= to || peer.durable.contains(to, entryEpoch)) return true;
+      return peer.lostLogs.some((log) => log.contains(to, entryEpoch));
     };
-    if (suffices(before.membership, options, counts) || suffices(now.membership, options, counts)) return;
+    if (isCommitQuorum(before.membership, options, counts) || isCommitQuorum(now.membership, options, counts)) return;
     const ids = [...new Set([...before.membership.voters, ...before.membership.outgoing])].filter(counts);
-    const who = ids.length === 0 ? "nobody" : ids.map((id) => id.toString(16)).join(",");
-    violated(this, member, `commits entry ${to} in epoch ${epoch}, held and the epoch adopted by ${who}: no quorum`, {
-      index: to,
-      entryEpoch,
-      adopters: ids,
-    });
+    const adopterList = ids.length === 0 ? "nobody" : ids.map((id) => id.toString(16)).join(",");
+    violated(
+      this,
+      member,
+      `commits entry ${to} in epoch ${epoch}, held and the epoch adopted by ${adopterList}: no quorum`,
+      {
+        index: to,
+        entryEpoch,
+        adopters: ids,
+      },
+    );
   }
 
-  #look(member: ObservedMember): number {
+  #adoptedEpoch(member: ObservedMember): number {
     const known = this.#adopted.get(member.id) ?? 0;
     const epoch = Math.max(known, currentEpochOf(member.durableState));
     if (epoch > known) this.#adopted.set(member.id, epoch);

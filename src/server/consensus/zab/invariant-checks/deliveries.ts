@@ -20,15 +20,15 @@ export abstract class Deliveries {
   drained(member: ObservedMember, { committed, installSnapshot }: Effects): void {
     if (installSnapshot !== null) this.#last.set(member, installSnapshot);
     for (const entry of committed) {
-      this.look(member, entry, this.#last.get(member) ?? beginning);
+      this.checkDelivery(member, entry, this.#last.get(member) ?? beginning);
       this.#last.set(member, entry);
     }
   }
 
-  protected abstract look(member: ObservedMember, entry: Entry, before: Position): void;
+  protected abstract checkDelivery(member: ObservedMember, entry: Entry, before: Position): void;
 }
 
 /** A zxid, as a word. */
-export function zxid({ index, epoch }: Position): string {
+export function formatZxid({ index, epoch }: Position): string {
   return `${epoch}/${index}`;
 }

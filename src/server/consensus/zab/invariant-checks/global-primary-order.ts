@@ -1,15 +1,17 @@
 import type { Entry, Position } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
-import { Deliveries, zxid } from "./deliveries.ts";
+import { Deliveries, formatZxid } from "./deliveries.ts";
 
 /** What a leader of an earlier epoch proposed is delivered before what one of a later epoch did. */
 export class GlobalPrimaryOrder extends Deliveries implements Property {
   readonly name = "global primary order";
   readonly source = "Zab.tla GlobalPrimaryOrder; DSN 2011 §III";
 
-  protected override look(member: ObservedMember, entry: Entry, before: Position): void {
+  protected override checkDelivery(member: ObservedMember, entry: Entry, before: Position): void {
     if (entry.epoch >= before.epoch) return;
-    violated(this, member, `delivers ${zxid(entry)} behind ${zxid(before)}, of a later epoch`, { index: entry.index });
+    violated(this, member, `delivers ${formatZxid(entry)} behind ${formatZxid(before)}, of a later epoch`, {
+      index: entry.index,
+    });
   }
 }

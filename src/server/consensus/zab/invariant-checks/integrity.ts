@@ -15,7 +15,7 @@ export class Integrity extends Deliveries implements Property {
     this.#proposals = proposals;
   }
 
-  protected override look(member: ObservedMember, entry: Entry): void {
+  protected override checkDelivery(member: ObservedMember, entry: Entry): void {
     if (this.#proposals.has(entry)) return;
     violated(this, member, `delivers entry ${entry.index} of epoch ${entry.epoch}, which no leader proposed`, {
       index: entry.index,

@@ -1,14 +1,14 @@
 import type { MemberId } from "../../../../environment.ts";
-import type { PeekedMessage } from "../../inspect.ts";
+import type { InspectedMessage } from "../../inspect.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
-import { elects } from "../../invariant-checks/quorum.ts";
+import { isElectionQuorum } from "../../invariant-checks/quorum.ts";
 import { compareHistories, describeHistory, type History } from "../history.ts";
 import { currentEpochOf } from "./current-epoch.ts";
 
 interface Acceptance {
   /** Who prepared the epoch. */
-  readonly of: MemberId;
+  readonly proposer: MemberId;
   /** What the member knew. It takes nothing of earlier epochs any more. */
   readonly history: History;
 }
@@ -17,18 +17,18 @@ interface Acceptance {
  * Whoever leads an epoch has it accepted by a quorum of which nobody knew more: whatever was committed before is known to
  * one of them. It fails as soon as such a leader is there; others need an entry that was committed and is dropped.
  */
-export class LeaderKnowsMost implements Property {
+export class LeaderHasLatestHistory implements Property {
   readonly name = "a leader knows most";
   readonly source = "Zab (DSN 2011) §V, phase 1; Zab.tla LeaderProcessACKEPOCH; ZooKeeper Leader.waitForEpochAck";
   /** By epoch, then by member. */
   readonly #accepted = new Map<number, Map<MemberId, Acceptance>>();
 
-  said(sender: ObservedMember, to: MemberId, { vote, epoch }: PeekedMessage): void {
+  messageSeen(sender: ObservedMember, to: MemberId, { vote, epoch }: InspectedMessage): void {
     if (vote === null) return;
     const accepted = this.#accepted.get(epoch) ?? new Map<MemberId, Acceptance>();
     this.#accepted.set(epoch, accepted);
     if (accepted.has(sender.id)) return;
-    accepted.set(sender.id, { of: vote === "sender" ? sender.id : to, history: historyOf(sender) });
+    accepted.set(sender.id, { proposer: vote === "sender" ? sender.id : to, history: historyOf(sender) });
   }
 
   stepped(member: ObservedMember): void {
@@ -40,21 +40,21 @@ export class LeaderKnowsMost implements Property {
     if (accepted === undefined || own === undefined) return;
     const counts = (id: MemberId): boolean => {
       const other = accepted.get(id);
-      return other?.of === member.id && compareHistories(other.history, own) <= 0;
+      return other?.proposer === member.id && compareHistories(other.history, own) <= 0;
     };
-    if (elects(before.membership, options, counts)) return;
-    const more = [...accepted].filter(([id, { of }]) => of === member.id && !counts(id));
-    const who = more.map(([id, { history }]) => `${id.toString(16)} had ${describeHistory(history)}`).join("; ");
+    if (isElectionQuorum(before.membership, options, counts)) return;
+    const ahead = [...accepted].filter(([id, { proposer }]) => proposer === member.id && !counts(id));
+    const details = ahead.map(([id, { history }]) => `${id.toString(16)} had ${describeHistory(history)}`).join("; ");
     violated(
       this,
       member,
-      `leads epoch ${now.epoch} from ${describeHistory(own)}, and those who accepted it knew more: ${who}`,
+      `leads epoch ${now.epoch} from ${describeHistory(own)}, and those who accepted it knew more: ${details}`,
     );
   }
 }
 
-function historyOf({ underway, durableState, written }: ObservedMember): History {
-  const state = underway.findLast((write) => write.state !== null)?.state ?? durableState;
+function historyOf({ inflight, durableState, written }: ObservedMember): History {
+  const state = inflight.findLast((write) => write.state !== null)?.state ?? durableState;
   const index = written.last;
   return { epoch: currentEpochOf(state), last: { index, epoch: written.epochAt(index) ?? 0 } };
 }

@@ -15,7 +15,7 @@ export class Leadership1 implements Property {
     const { now, before } = member;
     if (now.role !== "leader" || (before.role === "leader" && before.epoch === now.epoch)) return;
     for (const other of this.#group.members.values()) {
-      if (other === member || other.life === 0 || !other.leads(now.epoch)) continue;
+      if (other === member || other.incarnation === 0 || !other.leads(now.epoch)) continue;
       violated(this, member, `leads epoch ${now.epoch}, which member ${other.id.toString(16)} leads`, {
         other: other.id,
       });

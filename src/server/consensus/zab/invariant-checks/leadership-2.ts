@@ -18,7 +18,7 @@ export class Leadership2 implements Property {
     const { role } = member.now;
     // Who failed to lead an epoch may follow another into it.
     if (write === null || write.state === null || (role !== "candidate" && role !== "leader")) return;
-    const epoch = epochTakenUp(member.id, write.state);
+    const epoch = ownAdoptedEpoch(member.id, write.state);
     if (epoch === null) return;
     const known = this.#leaders.get(epoch);
     if (known === undefined) this.#leaders.set(epoch, member.id);
@@ -30,7 +30,7 @@ export class Leadership2 implements Property {
   }
 }
 
-function epochTakenUp(id: MemberId, bytes: Uint8Array): number | null {
+function ownAdoptedEpoch(id: MemberId, bytes: Uint8Array): number | null {
   try {
     const { acceptedEpoch, acceptedFrom, currentEpoch } = decodeHardState(bytes);
     return acceptedFrom === id && currentEpoch === acceptedEpoch ? currentEpoch : null;

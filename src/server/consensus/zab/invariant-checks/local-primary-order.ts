@@ -15,13 +15,13 @@ export class LocalPrimaryOrder extends Deliveries implements Property {
     this.#proposals = proposals;
   }
 
-  protected override look(member: ObservedMember, entry: Entry, before: Position): void {
+  protected override checkDelivery(member: ObservedMember, entry: Entry, before: Position): void {
     const counter = this.#proposals.counter(entry);
     const last = before.epoch === entry.epoch ? this.#proposals.counter(before) : null;
     const expected = last === null ? 0 : last + 1;
     // What is behind a snapshot of another epoch begins with the epoch's first proposal as well.
     if (counter === null || counter === expected) return;
-    const what = `delivers proposal ${counter} of epoch ${entry.epoch} where ${expected} was due`;
-    violated(this, member, what, { index: entry.index });
+    const description = `delivers proposal ${counter} of epoch ${entry.epoch} where ${expected} was due`;
+    violated(this, member, description, { index: entry.index });
   }
 }

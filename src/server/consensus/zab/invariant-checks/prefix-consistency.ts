@@ -2,9 +2,9 @@
 import type { EngineStart, Entry } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
-import { type Advance, type Property, violated } from "../../invariant-checks/property.ts";
+import { type CommitAdvance, type Property, violated } from "../../invariant-checks/property.ts";
 
-interface Held {
+interface CommittedEntry {
   readonly epoch: number;
   readonly fingerprint: number;
 }
@@ -13,24 +13,24 @@ export class PrefixConsistency implements Property {
   readonly name = "prefix consistency";
   readonly source = "Zab.tla PrefixConsistency";
   /** By index, as the first to commit it held it. */
-  readonly #held: (Held | undefined)[] = [];
+  readonly #committed: (CommittedEntry | undefined)[] = [];
 
   started(member: ObservedMember, _start: EngineStart): void {
-    for (let index = member.now.firstIndex; index <= member.now.commit; index++) this.#look(member, index);
+    for (let index = member.now.firstIndex; index <= member.now.commit; index++) this.#checkEntry(member, index);
   }
 
-  advanced(member: ObservedMember, { from, to }: Advance): void {
-    for (let index = Math.max(from, member.now.firstIndex); index <= to; index++) this.#look(member, index);
+  advanced(member: ObservedMember, { from, to }: CommitAdvance): void {
+    for (let index = Math.max(from, member.now.firstIndex); index <= to; index++) this.#checkEntry(member, index);
   }
 
-  #look(member: ObservedMember, index: number): void {
+  #checkEntry(member: ObservedMember, index: number): void {
     const entry: Entry | null = member.engine.entryAt(index);
     if (entry === null) return;
-    const held = { epoch: entry.epoch, fingerprint: fingerprint(entry) };
-    const known = this.#held[index];
-    if (known === undefined) this.#held[index] = held;
-    else if (known.epoch !== held.epoch || known.fingerprint !== held.fingerprint) {
-      violated(this, member, `holds another entry ${index} of epoch ${held.epoch} for committed than others do`, {
+    const current = { epoch: entry.epoch, fingerprint: fingerprint(entry) };
+    const known = this.#committed[index];
+    if (known === undefined) this.#committed[index] = current;
+    else if (known.epoch !== current.epoch || known.fingerprint !== current.fingerprint) {
+      violated(this, member, `holds another entry ${index} of epoch ${current.epoch} for committed than others do`, {
         index,
         knownEpoch: known.epoch,
       });

@@ -7,7 +7,7 @@ import { Agreement } from "./agreement.ts";
 import { CommittedByAdoption } from "./committed-by-adoption.ts";
 import { GlobalPrimaryOrder } from "./global-primary-order.ts";
 import { Integrity } from "./integrity.ts";
-import { LeaderKnowsMost } from "./leader-has-latest-history.ts";
+import { LeaderHasLatestHistory } from "./leader-has-latest-history.ts";
 import { Leadership1 } from "./leadership-1.ts";
 import { Leadership2 } from "./leadership-2.ts";
 import { LocalPrimaryOrder } from "./local-primary-order.ts";
@@ -18,7 +18,7 @@ import { ShouldNotBeTriggered } from "./should-not-be-triggered.ts";
 import { TotalOrder } from "./total-order.ts";
 
 export function zabProperties(group: ObservedGroup): readonly Property[] {
-  return [...specifiedProperties(group), new CommittedByAdoption(group), new LeaderKnowsMost()];
+  return [...specifiedProperties(group), new CommittedByAdoption(group), new LeaderHasLatestHistory()];
 }
 
 /** The ten, for one group. The first keeps the account of proposals that others read. */

@@ -3,7 +3,7 @@ import type { Entry, Position } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 
 /** One leader's run of proposals. */
-interface Run {
+interface EpochProposals {
   /** The first index of the epoch. */
   readonly first: number;
   /** What each held, in order. */
@@ -11,7 +11,7 @@ interface Run {
 }
 
 export class Proposals {
-  readonly #runs = new Map<number, Run>();
+  readonly #runs = new Map<number, EpochProposals>();
 
   /**
    * The next proposal of its epoch, or one that was told before. False: another transaction was proposed by that zxid, or

@@ -7,19 +7,19 @@
  */
 import type { MemberId } from "../../../../environment.ts";
 import type { EngineStart, Input } from "../../engine.ts";
-import type { PeekedMessage } from "../../inspect.ts";
+import type { InspectedMessage } from "../../inspect.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
 import type { Proposals } from "./proposals.ts";
 
-const answers: ReadonlySet<string> = new Set(["ackEpoch", "ack", "pong"]);
+const responseTypes: ReadonlySet<string> = new Set(["ackEpoch", "ack", "pong"]);
 
 export class ShouldNotBeTriggered implements Property {
   readonly name = "should not be triggered";
   readonly source = "Zab.tla ShouldNotBeTriggered (violatedInvariants: proposalInconsistent, messageIllegal)";
   readonly #proposals: Proposals;
   /** Who streams a history in an epoch. */
-  readonly #streams = new Map<number, MemberId>();
+  readonly #proposers = new Map<number, MemberId>();
 
   constructor(proposals: Proposals) {
     this.#proposals = proposals;
@@ -27,7 +27,7 @@ export class ShouldNotBeTriggered implements Property {
 
   /** The first entries of all were proposed by whoever founded the group. */
   started(member: ObservedMember, { entries }: EngineStart): void {
-    if (member.life > 1) return;
+    if (member.incarnation > 1) return;
     for (const entry of entries) if (entry.index <= member.now.commit) this.#proposals.add(entry);
   }
 
@@ -44,16 +44,17 @@ export class ShouldNotBeTriggered implements Property {
   }
 
   /** Several may prepare the same epoch, and ask others into it. Only one gets a quorum, and only then has a history to send. */
-  said(sender: ObservedMember, to: MemberId, { type, epoch }: PeekedMessage): void {
+  messageSeen(sender: ObservedMember, to: MemberId, { type, epoch }: InspectedMessage): void {
     const proposes = type === "propose";
-    if (!proposes && !answers.has(type)) return;
-    const known = this.#streams.get(epoch);
-    if (proposes && known === undefined) this.#streams.set(epoch, sender.id);
-    else if (known !== undefined && proposes !== (known === sender.id)) this.#illegal(sender, to, type, epoch, known);
+    if (!proposes && !responseTypes.has(type)) return;
+    const known = this.#proposers.get(epoch);
+    if (proposes && known === undefined) this.#proposers.set(epoch, sender.id);
+    else if (known !== undefined && proposes !== (known === sender.id))
+      this.#reportIllegalMessage(sender, to, type, epoch, known);
   }
 
-  #illegal(sender: ObservedMember, to: MemberId, type: string, epoch: number, leader: MemberId): never {
-    const what = `sends ${to.toString(16)} ${type} of epoch ${epoch}, which member ${leader.toString(16)} leads`;
-    violated(this, sender, what, { to, type, messageEpoch: epoch, leader });
+  #reportIllegalMessage(sender: ObservedMember, to: MemberId, type: string, epoch: number, leader: MemberId): never {
+    const description = `sends ${to.toString(16)} ${type} of epoch ${epoch}, which member ${leader.toString(16)} leads`;
+    violated(this, sender, description, { to, type, messageEpoch: epoch, leader });
   }
 }

@@ -24,11 +24,11 @@ export interface Sent {
   readonly message: Message;
 }
 
-export interface SoloEffects extends Effects {
+export interface HarnessEffects extends Effects {
   readonly sent: readonly Sent[];
 }
 
-export interface SoloSetup {
+export interface HarnessSetup {
   readonly voters?: readonly MemberId[];
   readonly learners?: readonly MemberId[];
   readonly options?: Partial<EngineOptions>;
@@ -57,7 +57,7 @@ export function logOf(epochs: readonly number[], voters: readonly MemberId[] = [
 }
 
 /** Member 1 with peers; knows who is a voter from entry 1. */
-export class Solo {
+export class ZabHarness {
   readonly engine: Zab;
   now = 1000;
   #write = 0;
@@ -69,7 +69,7 @@ export class Solo {
   /** The incarnation that this member knows itself by, from what it sends. */
   incarnation = 0;
 
-  constructor(setup: SoloSetup = {}) {
+  constructor(setup: HarnessSetup = {}) {
     const { voters = [1n, 2n, 3n], learners = [], epochs = [] } = setup;
     const entries = voters.length === 0 ? [] : [membershipEntry(1, 1, createMembership(voters, learners))];
     for (const epoch of epochs) entries.push(command(epoch, entries.length + 1));
@@ -88,12 +88,12 @@ export class Solo {
   }
 
   /** Feeds an input and takes the effects. */
-  step(input: Input): SoloEffects {
+  step(input: Input): HarnessEffects {
     this.engine.step(input, this.now);
     return this.take();
   }
 
-  take(): SoloEffects {
+  take(): HarnessEffects {
     const effects = this.engine.effects();
     const { write } = effects;
     if (write !== null) {
@@ -110,24 +110,32 @@ export class Solo {
     return { ...effects, sent };
   }
 
-  receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): SoloEffects {
+  receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): HarnessEffects {
     const { epoch } = this.engine.status;
-    const whole = { epoch, incarnation: 7, priority: 0, untrusted: false, stalled: false, leads: false, ...envelope };
-    return this.step({ type: "message", from, bytes: joined(encodeMessage(whole, message)) });
+    const fullEnvelope = {
+      epoch,
+      incarnation: 7,
+      priority: 0,
+      untrusted: false,
+      stalled: false,
+      leads: false,
+      ...envelope,
+    };
+    return this.step({ type: "message", from, bytes: joined(encodeMessage(fullEnvelope, message)) });
   }
 
   /** Everything written so far is on disk. */
-  sync(): SoloEffects {
+  sync(): HarnessEffects {
     return this.step({ type: "durable", write: this.#write });
   }
 
-  tick(ms: number): SoloEffects {
+  tick(ms: number): HarnessEffects {
     this.now += ms;
     return this.step({ type: "tick" });
   }
 
   /** Lets time pass in small ticks until the member looks for a leader. */
-  look(): SoloEffects {
+  startElection(): HarnessEffects {
     for (let i = 0; i < 200; i++) {
       const effects = this.tick(25);
       if (this.engine.status.role !== "follower") return effects;
@@ -136,7 +144,13 @@ export class Solo {
   }
 
   /** A peer looks, too, and votes. */
-  vote(from: MemberId, leader: MemberId, history: History, round = 1, envelope: Partial<Envelope> = {}): SoloEffects {
+  vote(
+    from: MemberId,
+    leader: MemberId,
+    history: History,
+    round = 1,
+    envelope: Partial<Envelope> = {},
+  ): HarnessEffects {
     const message = { type: "notification", round, vote: { leader, history, priority: 0 }, settled: false } as const;
     return this.receive(from, message, { epoch: history.epoch, ...envelope });
   }
@@ -154,11 +168,11 @@ export class Solo {
   }
 
   /** Looks, and a peer votes for it: it prepares the next epoch, and its own acceptance is on disk. */
-  prepare(yes: readonly MemberId[] = [2n]): SoloEffects {
+  prepare(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     const { history } = this;
-    if (this.engine.status.role === "follower") this.look();
-    let effects: SoloEffects | null = null;
-    for (const id of yes) if (this.engine.status.role === "preCandidate") effects = this.vote(id, 1n, history);
+    if (this.engine.status.role === "follower") this.startElection();
+    let effects: HarnessEffects | null = null;
+    for (const id of supporters) if (this.engine.status.role === "preCandidate") effects = this.vote(id, 1n, history);
     if (this.engine.status.role !== "candidate") throw new Error(`${this.engine.status.role} after all votes`);
     this.#adopted = history.epoch;
     const synced = this.sync();
@@ -166,30 +180,30 @@ export class Solo {
   }
 
   /** A peer accepts the epoch that is prepared, or asks to be let in. */
-  accept(from: MemberId, history: History, rest: { counts?: boolean; incarnation?: number } = {}): SoloEffects {
+  accept(from: MemberId, history: History, rest: { counts?: boolean; incarnation?: number } = {}): HarnessEffects {
     const { counts = true, incarnation = 7 } = rest;
     return this.receive(from, { type: "ackEpoch", session: this.session(from), history, counts }, { incarnation });
   }
 
   /** Has a quorum that has accepted and adopted the epoch: the effects of the moment it leads. */
-  lead(yes: readonly MemberId[] = [2n]): SoloEffects {
+  lead(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     const before = this.history;
-    this.prepare(yes);
-    for (const id of yes) this.accept(id, before);
+    this.prepare(supporters);
+    for (const id of supporters) this.accept(id, before);
     this.#adopted = null;
     this.sync();
     let effects = this.take();
-    for (const id of yes) if (this.engine.status.role !== "leader") effects = this.ack(id, before.last.index);
+    for (const id of supporters) if (this.engine.status.role !== "leader") effects = this.ack(id, before.last.index);
     if (this.engine.status.role !== "leader") throw new Error(`${this.engine.status.role} after all acknowledgements`);
     return effects;
   }
 
   /** Leads and has committed the first entry of its epoch. */
-  settle(yes: readonly MemberId[] = [2n]): SoloEffects {
-    this.lead(yes);
+  settle(supporters: readonly MemberId[] = [2n]): HarnessEffects {
+    this.lead(supporters);
     const { lastIndex } = this.engine.status;
     let effects = this.sync();
-    for (const id of yes) effects = this.ack(id, lastIndex);
+    for (const id of supporters) effects = this.ack(id, lastIndex);
     return effects;
   }
 
@@ -198,7 +212,7 @@ export class Solo {
   }
 
   /** A peer acknowledges everything up to `index`. */
-  ack(from: MemberId, index: number, rest: { adopted?: boolean; incarnation?: number } = {}): SoloEffects {
+  ack(from: MemberId, index: number, rest: { adopted?: boolean; incarnation?: number } = {}): HarnessEffects {
     const { adopted = true, incarnation = 7 } = rest;
     const position = { index, epoch: 0 };
     return this.receive(
@@ -209,11 +223,11 @@ export class Solo {
   }
 
   /** A peer misses something of its session. */
-  missing(from: MemberId, position: Position): SoloEffects {
+  reportGap(from: MemberId, position: Position): HarnessEffects {
     return this.receive(from, { type: "ack", session: this.session(from), ok: false, adopted: false, position });
   }
 
-  propose(text = "x"): SoloEffects {
+  propose(text = "x"): HarnessEffects {
     const { epoch } = this.engine.status;
     return this.step({ type: "propose", id: 1, epoch, data: new TextEncoder().encode(text) });
   }
@@ -225,13 +239,13 @@ export class Solo {
     from: MemberId,
     epoch: number,
     rest: { leads?: boolean; session?: number; transfer?: boolean } = {},
-  ): SoloEffects {
+  ): HarnessEffects {
     const { leads = false, session = 1, transfer = false } = rest;
     return this.receive(from, { type: "leaderInfo", session, transfer }, { epoch, leads });
   }
 
   /** The next message of a host's session. */
-  stream(from: MemberId, epoch: number, rest: Partial<Propose> & { readonly leads?: boolean }): SoloEffects {
+  stream(from: MemberId, epoch: number, rest: Partial<Propose> & { readonly leads?: boolean }): HarnessEffects {
     const { leads = false, ...message } = rest;
     const { toIncarnation = this.incarnation } = rest;
     const base = { session: 1, counter: 0, prevIndex: 0, prevEpoch: 0, commit: 0, newLeader: false, entries: [] };

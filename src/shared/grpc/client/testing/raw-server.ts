@@ -19,7 +19,7 @@ import {
   uint32At,
   windowUpdateFrame,
 } from "../../http2/frames.ts";
-import { Answer, type Pairs, prefixed, type Received, Script } from "../../testing/raw-client.ts";
+import { type Pairs, prefixed, RawResponse, type ReceivedFrame, Script } from "../../testing/raw-client.ts";
 import { TestWire } from "../../testing/test-wire.ts";
 
 type Settings = readonly (readonly [id: number, value: number])[];
@@ -33,13 +33,13 @@ function trailers(status: number, message = ""): Pairs {
   return [["grpc-status", String(status)], ...(message === "" ? [] : [["grpc-message", message] as const])];
 }
 
-export class HandServer {
+export class RawServer {
   readonly wire: TestWire;
   readonly script: Script = new Script();
   /** Everything that came, in order. */
-  readonly frames: Received[] = [];
+  readonly frames: ReceivedFrame[] = [];
   /** What came on each stream: a request has the parts of an answer, and no trailers. */
-  readonly requests: Map<number, Answer> = new Map();
+  readonly requests: Map<number, RawResponse> = new Map();
   readonly #decoder = new HpackDecoder(4096, 1 << 20);
   #unread = "";
   #lastId = 0;
@@ -47,21 +47,21 @@ export class HandServer {
   readonly #windows = new Map<number, number>([[0, DEFAULT_WINDOW]]);
   #streamWindow = DEFAULT_WINDOW;
   #maxFrame = DEFAULT_MAX_FRAME;
-  #isGreeted = false;
+  #hasPreface = false;
 
   constructor() {
-    this.wire = new TestWire((bytes) => this.#take(bytes));
+    this.wire = new TestWire((bytes) => this.#onData(bytes));
   }
 
   send(...pieces: readonly Uint8Array[]): void {
-    for (const piece of pieces) this.wire.arrive(piece);
+    for (const piece of pieces) this.wire.receive(piece);
   }
 
-  greet(settings: Settings = []): void {
-    this.set(settings);
+  sendPreface(settings: Settings = []): void {
+    this.sendSettings(settings);
   }
 
-  set(settings: Settings): void {
+  sendSettings(settings: Settings): void {
     for (const [id, value] of settings) {
       if (id === Setting.maxFrameSize) this.#maxFrame = value;
       if (id !== Setting.initialWindowSize) continue;
@@ -74,7 +74,7 @@ export class HandServer {
   }
 
   /** Lets the client send more; on stream 0 on all of them. */
-  allow(stream: number, increment: number): void {
+  sendWindowUpdate(stream: number, increment: number): void {
     this.#windows.set(stream, this.#windowOf(stream) + increment);
     this.send(windowUpdateFrame(stream, increment));
   }
@@ -92,14 +92,14 @@ export class HandServer {
   }
 
   /** The whole answer to a unary call. */
-  answer(stream: number, message: Uint8Array | string): void {
+  respond(stream: number, message: Uint8Array | string): void {
     this.head(stream);
     this.message(stream, message);
     this.trailers(stream);
   }
 
   /** An answer with trailers only. */
-  refuse(stream: number, status: number, message = ""): void {
+  sendTrailersOnly(stream: number, status: number, message = ""): void {
     this.send(this.script.headers(stream, [...HEAD, ...trailers(status, message)], { endStream: true }));
   }
 
@@ -108,30 +108,32 @@ export class HandServer {
   }
 
   /** What came on a stream. */
-  request(stream: number): Answer {
+  request(stream: number): RawResponse {
     const request = this.requests.get(stream);
     assert.ok(request !== undefined, `stream ${stream} was not begun`);
     return request;
   }
 
   /** Numbers of the streams that were begun. */
-  get begun(): number[] {
+  get streamIds(): number[] {
     return [...this.requests.keys()];
   }
 
   count(type: number, stream?: number): number {
-    return this.frames.filter((one) => one.type === type && (stream === undefined || one.stream === stream)).length;
+    return this.frames.filter(
+      (received) => received.type === type && (stream === undefined || received.stream === stream),
+    ).length;
   }
 
   /** The increments that the client has granted to a stream. */
   granted(stream: number): number {
     return this.frames
-      .filter((one) => one.type === FrameType.windowUpdate && one.stream === stream)
+      .filter((received) => received.type === FrameType.windowUpdate && received.stream === stream)
       .reduce((sum, { payload }) => sum + uint31At(payload, 0), 0);
   }
 
   /** The client's last words. */
-  get goodbye(): { readonly code: number; readonly text: string } | null {
+  get receivedGoAway(): { readonly code: number; readonly text: string } | null {
     const payload = this.frames.find(({ type }) => type === FrameType.goAway)?.payload;
     if (payload === undefined) return null;
     return { code: uint32At(payload, 4), text: new TextDecoder().decode(payload.subarray(8)) };
@@ -141,13 +143,13 @@ export class HandServer {
     return this.#windows.get(stream) ?? this.#streamWindow;
   }
 
-  #take(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array): void {
     this.#unread += String.fromCharCode(...bytes);
-    if (!this.#isGreeted) {
+    if (!this.#hasPreface) {
       if (this.#unread.length < PREFACE.length) return;
       assert.equal(this.#unread.slice(0, PREFACE.length), PREFACE);
       this.#unread = this.#unread.slice(PREFACE.length);
-      this.#isGreeted = true;
+      this.#hasPreface = true;
     }
     let unread = Uint8Array.from(this.#unread, (character) => character.charCodeAt(0));
     while (unread.length >= FRAME_HEADER_BYTES) {
@@ -160,7 +162,7 @@ export class HandServer {
     this.#unread = String.fromCharCode(...unread);
   }
 
-  #receive(received: Received): void {
+  #receive(received: ReceivedFrame): void {
     const { type, flags, stream, payload } = received;
     if (this.frames.length === 0) assert.equal(type, FrameType.settings, "the client's first frame is SETTINGS");
     this.frames.push(received);
@@ -171,7 +173,7 @@ export class HandServer {
         assert.equal(flags, Flag.endHeaders);
         this.#lastId = stream;
         const fields = this.#decoder.decode(payload, 0, payload.length) ?? [];
-        const request = new Answer();
+        const request = new RawResponse();
         request.headers.push(new Map(fields.map(({ name, value }) => [name, value])));
         this.requests.set(stream, request);
         break;
@@ -198,7 +200,7 @@ export class HandServer {
     }
   }
 
-  #openRequest(stream: number): Answer {
+  #openRequest(stream: number): RawResponse {
     const request = this.request(stream);
     assert.equal(request.isEnded, false, `a frame behind the end of stream ${stream}`);
     assert.equal(request.reset, null, `a frame behind the reset of stream ${stream}`);

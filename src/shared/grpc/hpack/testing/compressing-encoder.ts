@@ -34,9 +34,9 @@ export class CompressingEncoder {
   /** One field, by index if it stands in a table. */
   field(name: string, value: string, literal: Literal = "incremental", huffman = true): number[] {
     const bytes: number[] = [];
-    const whole = this.#find((field) => field.name === name && field.value === value);
-    if (whole !== null) {
-      writeInteger(bytes, 0x80, 7, whole);
+    const exactIndex = this.#find((field) => field.name === name && field.value === value);
+    if (exactIndex !== null) {
+      writeInteger(bytes, 0x80, 7, exactIndex);
       return bytes;
     }
     const index = this.#find((field) => field.name === name);

@@ -20,7 +20,7 @@ export function holdingTable(holdings: readonly Holding[]): string[] {
 }
 
 /** By what they are of, in the order in which they were written down. */
-export function grouped<T>(all: readonly T[], nameOf: (one: T) => string): Map<string, T[]> {
+export function groupBy<T>(all: readonly T[], nameOf: (one: T) => string): Map<string, T[]> {
   const groups = new Map<string, T[]>();
   for (const one of all) {
     const name = nameOf(one);

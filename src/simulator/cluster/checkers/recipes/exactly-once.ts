@@ -4,62 +4,63 @@
  * one order, in which each contains all before it, and all that was acknowledged before it was begun (linearizability of
  * a register that only grows).
  */
-import type { Truth, Violation } from "../../history.ts";
+import type { ReferenceHistory, Violation } from "../../history.ts";
 import { BASE } from "../../recipes/counter-operations.ts";
 import type { Change, RecipeChecker } from "../../recipes/history.ts";
 import { quoted, violation } from "../describe.ts";
-import { grouped } from "./describe.ts";
+import { groupBy } from "./describe.ts";
 
 const NAME = "exactly once";
 
 export const exactlyOnce: RecipeChecker = {
   name: NAME,
   source: "client/coordination/exactly-once-key.ts, exactly-once-writer.ts; Jepsen, jetcd 0.8.2; Herlihy and Wing 1990",
-  check({ changes }, truth) {
-    for (const [key, ofKey] of grouped(changes, (change) => change.key)) {
-      const found = checkSum(key, ofKey, truth) ?? checkOrder(key, ofKey);
+  check({ changes }, reference) {
+    for (const [key, keyChanges] of groupBy(changes, (change) => change.key)) {
+      const found = checkSum(key, keyChanges, reference) ?? checkOrder(key, keyChanges);
       if (found !== null) return found;
     }
     return null;
   },
 };
 
-function checkSum(key: string, changes: readonly Change[], truth: Truth): Violation | null {
-  const times = timesIn(key, lastValue(key, truth));
+function checkSum(key: string, changes: readonly Change[], reference: ReferenceHistory): Violation | null {
+  const times = countChanges(key, lastValue(key, reference));
   for (const change of changes) {
-    const made = times.get(change.token) ?? 0;
-    times.delete(change.token);
-    const most = change.fate === "refused" ? 0 : 1;
-    const least = change.fate === "acknowledged" ? 1 : 0;
-    if (made >= least && made <= most) continue;
-    return violation(NAME, `${changeText(change)} was made ${made} times`);
+    const count = times.get(change.sequence) ?? 0;
+    times.delete(change.sequence);
+    const max = change.outcome === "refused" ? 0 : 1;
+    const min = change.outcome === "acknowledged" ? 1 : 0;
+    if (count >= min && count <= max) continue;
+    return violation(NAME, `${changeText(change)} was made ${count} times`);
   }
-  const [more] = times.keys();
-  if (more !== undefined) return violation(NAME, `${quoted(key)} has the change ${more}, which nobody made`);
+  const [unexpected] = times.keys();
+  if (unexpected !== undefined)
+    return violation(NAME, `${quoted(key)} has the change ${unexpected}, which nobody made`);
   return null;
 }
 
 function checkOrder(key: string, changes: readonly Change[]): Violation | null {
-  const told = changes
-    .filter(({ told }) => told !== null)
-    .map((change) => ({ change, has: new Set(timesIn(key, change.told ?? "").keys()) }))
-    .sort((a, b) => a.has.size - b.has.size);
-  for (const [at, { change, has }] of told.entries()) {
-    if (!has.has(change.token)) return violation(NAME, `${changeText(change)} was told a value without it`);
-    const before = told[at - 1];
+  const results = changes
+    .filter(({ reported }) => reported !== null)
+    .map((change) => ({ change, included: new Set(countChanges(key, change.reported ?? "").keys()) }))
+    .sort((a, b) => a.included.size - b.included.size);
+  for (const [at, { change, included }] of results.entries()) {
+    if (!included.has(change.sequence)) return violation(NAME, `${changeText(change)} was told a value without it`);
+    const before = results[at - 1];
     if (before === undefined) continue;
-    const missing = [...before.has].find((token) => !has.has(token));
+    const missing = [...before.included].find((token) => !included.has(token));
     if (missing === undefined) continue;
     const sentence = `${changeText(change)} and ${changeText(before.change)} were told values of which neither contains the other`;
     return violation(NAME, sentence, [`${missing} is in the second, not in the first`]);
   }
   const returned = changes
-    .filter(({ fate }) => fate === "acknowledged")
+    .filter(({ outcome }) => outcome === "acknowledged")
     .sort((a, b) => (a.returned?.order ?? 0) - (b.returned?.order ?? 0));
-  for (const { change, has } of told) {
+  for (const { change, included } of results) {
     for (const earlier of returned) {
       if (earlier.returned === null || earlier.returned.order > change.invoked.order) break;
-      if (has.has(earlier.token)) continue;
+      if (included.has(earlier.sequence)) continue;
       return violation(
         NAME,
         `${changeText(change)} was told a value without ${changeText(earlier)}, which was over before`,
@@ -69,18 +70,18 @@ function checkOrder(key: string, changes: readonly Change[]): Violation | null {
   return null;
 }
 
-function changeText({ program, key, token, fate }: Change): string {
-  return `change ${token} of ${quoted(key)} by ${program}, which is ${fate},`;
+function changeText({ program, key, sequence, outcome }: Change): string {
+  return `change ${sequence} of ${quoted(key)} by ${program}, which is ${outcome},`;
 }
 
-function lastValue(key: string, { changes }: Truth): string {
+function lastValue(key: string, { changes }: ReferenceHistory): string {
   let last = "";
   for (const { events } of changes) for (const { kv } of events) if (kv.key === key) last = kv.value;
   return last;
 }
 
 /** How often each change is in a value: digits of a counter, numbers of a list. */
-function timesIn(key: string, value: string): Map<number, number> {
+function countChanges(key: string, value: string): Map<number, number> {
   const times = new Map<number, number>();
   if (key.startsWith("value/")) {
     for (const text of value.split(",").slice(0, -1)) times.set(Number(text), 1 + (times.get(Number(text)) ?? 0));

@@ -6,7 +6,7 @@
 import type { Violation } from "../../history.ts";
 import type { Holding, RecipeChecker } from "../../recipes/history.ts";
 import { violation } from "../describe.ts";
-import { grouped, holdingTable, holdingText } from "./describe.ts";
+import { groupBy, holdingTable, holdingText } from "./describe.ts";
 
 const NAME = "mutual exclusion";
 
@@ -14,22 +14,22 @@ export const exclusion: RecipeChecker = {
   name: NAME,
   source:
     "client/coordination/mutex.ts, semaphore.ts, read-write-lock.ts (etcd 16221), election.ts; Jepsen, etcd 3.4.3",
-  check: ({ holdings }) => overlap(NAME, holdings),
+  check: ({ holdings }) => findOverlap(NAME, holdings),
 };
 
 /** Two who hold at once what excludes each other. */
-export function overlap(property: string, holdings: readonly Holding[]): Violation | null {
-  const timely = holdings.filter(({ clockStopped }) => !clockStopped);
-  for (const ofResource of grouped(timely, ({ resource }) => resource).values()) {
+export function findOverlap(property: string, holdings: readonly Holding[]): Violation | null {
+  const withRunningClock = holdings.filter(({ clockStopped }) => !clockStopped);
+  for (const resourceHoldings of groupBy(withRunningClock, ({ resource }) => resource).values()) {
     let held: Holding[] = [];
-    for (const holding of ofResource) {
+    for (const holding of resourceHoldings) {
       held = held.filter((other) => other.ended === null || other.ended.at > holding.granted.at);
-      const beside = held.filter((other) => !(other.shares && holding.shares) && !isBefore(other, holding));
-      const taken = beside.reduce((sum, { weight }) => sum + weight, holding.weight);
-      const [first] = beside;
+      const conflicting = held.filter((other) => !(other.shares && holding.shares) && !isBefore(other, holding));
+      const taken = conflicting.reduce((sum, { weight }) => sum + weight, holding.weight);
+      const [first] = conflicting;
       if (taken > holding.limit && first !== undefined) {
         const sentence = `${holdingText(holding)} is beside ${holdingText(first)} which holds it still`;
-        return violation(property, sentence, holdingTable([...beside, holding]));
+        return violation(property, sentence, holdingTable([...conflicting, holding]));
       }
       held.push(holding);
     }

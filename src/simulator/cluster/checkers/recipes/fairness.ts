@@ -5,7 +5,7 @@
  * itself, is not more than there is.
  */
 import type { RecipeChecker } from "../../recipes/history.ts";
-import { type KeyLife, livedAt, livesUnder } from "../../recipes/key-lifetimes.ts";
+import { existedAt, type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { violation } from "../describe.ts";
 import { holdingTable, holdingText } from "./describe.ts";
 
@@ -16,24 +16,24 @@ const PERMITS = /^[0-9]+/;
 export const fairness: RecipeChecker = {
   name: NAME,
   source: "client/coordination/wait-queue.ts; etcd's concurrency.Mutex; etcd 16221",
-  check({ holdings }, truth) {
-    const lines = new Map<string, KeyLife[]>();
+  check({ holdings }, reference) {
+    const waitQueues = new Map<string, KeyLifetime[]>();
     for (const holding of holdings) {
-      const { line, fence, granted, weight } = holding;
-      if (line === null) continue;
-      const lives = lines.get(line.blocking) ?? livesUnder(truth, line.blocking);
-      lines.set(line.blocking, lives);
-      const before = lives.filter((life) => life.created.revision < fence && livedAt(life, granted));
+      const { waitQueue, fence, granted, weight } = holding;
+      if (waitQueue === null) continue;
+      const lifetimes = waitQueues.get(waitQueue.blocking) ?? lifetimesUnder(reference, waitQueue.blocking);
+      waitQueues.set(waitQueue.blocking, lifetimes);
+      const before = lifetimes.filter((lifetime) => lifetime.created.revision < fence && existedAt(lifetime, granted));
       if (before.length === 0) continue;
-      if (line.permits !== null) {
+      if (waitQueue.permits !== null) {
         const wanted = before.reduce((sum, { first }) => sum + Number(PERMITS.exec(first)?.[0] ?? 0), weight);
-        if (wanted <= line.permits) continue;
+        if (wanted <= waitQueue.permits) continue;
       }
-      const places = before.map(
+      const details = before.map(
         ({ key, created, first }) => `before it: ${key}, come at ${created.revision}: "${first}"`,
       );
       const sentence = `${holdingText(holding)} has others before it`;
-      return violation(NAME, sentence, [...holdingTable([holding]), ...places]);
+      return violation(NAME, sentence, [...holdingTable([holding]), ...details]);
     }
     return null;
   },

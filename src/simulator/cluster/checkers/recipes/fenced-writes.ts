@@ -5,7 +5,7 @@
  */
 import type { FencedWrite, RecipeChecker } from "../../recipes/history.ts";
 import { violation } from "../describe.ts";
-import { grouped, holdingTable, holdingText } from "./describe.ts";
+import { groupBy, holdingTable, holdingText } from "./describe.ts";
 
 const NAME = "fenced writes";
 
@@ -13,16 +13,16 @@ export const fencedWrites: RecipeChecker = {
   name: NAME,
   source: "Kleppmann 2016, fencing tokens; client/coordination/hold.ts",
   check({ writes }) {
-    for (const ofResource of grouped(writes, ({ holding }) => holding.resource).values()) {
-      const over = new Set<FencedWrite["holding"]>();
+    for (const resourceWrites of groupBy(writes, ({ holding }) => holding.resource).values()) {
+      const superseded = new Set<FencedWrite["holding"]>();
       let last: FencedWrite["holding"] | null = null;
-      for (const { holding, accepted, prompt, moment } of ofResource) {
+      for (const { holding, accepted, prompt, moment } of resourceWrites) {
         if (accepted) {
-          if (over.has(holding) && last !== holding && last !== null) {
+          if (superseded.has(holding) && last !== holding && last !== null) {
             const sentence = `a write of ${holdingText(holding)} was taken after one of ${holdingText(last)}`;
             return violation(NAME, sentence, holdingTable([holding, last]));
           }
-          if (last !== null && last !== holding) over.add(last);
+          if (last !== null && last !== holding) superseded.add(last);
           last = holding;
         } else if (prompt && !holding.clockStopped) {
           const sentence = `a write of ${holdingText(holding)} was refused at ${moment.at} ms, though it held`;

@@ -7,24 +7,24 @@
 import type { Violation } from "../../history.ts";
 import type { RecipeChecker, RecipeHistory } from "../../recipes/history.ts";
 import { violation } from "../describe.ts";
-import { grouped, holdingTable, holdingText } from "./describe.ts";
+import { groupBy, holdingTable, holdingText } from "./describe.ts";
 
 const NAME = "fences grow";
 
-export const fences: RecipeChecker = {
+export const fencingTokens: RecipeChecker = {
   name: NAME,
   source: "client/coordination/hold.ts; Burrows 2006, sequencers; Kleppmann 2016",
   check: (history) => checkHoldings(history) ?? checkLeaders(history),
 };
 
 function checkHoldings({ holdings }: RecipeHistory): Violation | null {
-  for (const ofResource of grouped(holdings, ({ resource }) => resource).values()) {
+  for (const resourceHoldings of groupBy(holdings, ({ resource }) => resource).values()) {
     const seen = new Set<number>();
-    let highest = ofResource[0];
-    for (const holding of ofResource) {
+    let highest = resourceHoldings[0];
+    for (const holding of resourceHoldings) {
       const { fence, ordered, clockStopped } = holding;
       if (seen.has(fence)) {
-        const both = ofResource.filter((other) => other.fence === fence);
+        const both = resourceHoldings.filter((other) => other.fence === fence);
         return violation(NAME, `${holdingText(holding)} is not the only one with it`, holdingTable(both));
       }
       seen.add(fence);
@@ -39,7 +39,7 @@ function checkHoldings({ holdings }: RecipeHistory): Violation | null {
 }
 
 function checkLeaders({ leaders }: RecipeHistory): Violation | null {
-  for (const seen of grouped(leaders, ({ election, observer }) => `${observer} of ${election}`).values()) {
+  for (const seen of groupBy(leaders, ({ election, observer }) => `${observer} of ${election}`).values()) {
     let highest = 0;
     for (const { election, observer, fence } of seen) {
       if (fence !== 0 && fence < highest) {

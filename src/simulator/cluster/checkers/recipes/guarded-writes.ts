@@ -1,28 +1,29 @@
 /** A write that is guarded by a lock is made only while the lock's key is there as it was acquired. */
 import type { RecipeChecker } from "../../recipes/history.ts";
-import { livesUnder } from "../../recipes/key-lifetimes.ts";
+import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { GUARDED_PREFIX } from "../../recipes/lock-operations.ts";
 import { violation } from "../describe.ts";
-import { grouped } from "./describe.ts";
+import { groupBy } from "./describe.ts";
 
 const NAME = "guarded writes";
 
 export const guardedWrites: RecipeChecker = {
   name: NAME,
   source: "client/coordination/guard.ts; Burrows 2006, Chubby's sequencers",
-  check(_history, truth) {
-    const lives = grouped(livesUnder(truth, ""), ({ key }) => key);
-    for (const { revision, events } of truth.changes) {
+  check(_history, reference) {
+    const lifetimes = groupBy(lifetimesUnder(reference, ""), ({ key }) => key);
+    for (const { revision, events } of reference.changes) {
       for (const { type, kv } of events) {
         if (type !== "put" || !kv.key.startsWith(GUARDED_PREFIX)) continue;
         const at = kv.value.lastIndexOf(" ");
         const [key, fence] = [kv.value.slice(0, at), Number(kv.value.slice(at + 1))];
-        const life = lives.get(key)?.find(({ created }) => created.revision === fence);
-        if (life !== undefined && (life.deleted === null || life.deleted.revision > revision)) continue;
-        const gone = life?.deleted === undefined ? "never was" : `was gone since ${life.deleted?.revision ?? 0}`;
+        const lifetime = lifetimes.get(key)?.find(({ created }) => created.revision === fence);
+        if (lifetime !== undefined && (lifetime.deleted === null || lifetime.deleted.revision > revision)) continue;
+        const reason =
+          lifetime?.deleted === undefined ? "never was" : `was gone since ${lifetime.deleted?.revision ?? 0}`;
         return violation(
           NAME,
-          `${kv.key} was written at ${revision} in the name of ${key} with ${fence}, which ${gone}`,
+          `${kv.key} was written at ${revision} in the name of ${key} with ${fence}, which ${reason}`,
         );
       }
     }

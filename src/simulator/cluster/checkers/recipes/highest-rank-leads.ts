@@ -1,31 +1,31 @@
 /** Who takes an office where the highest number wins was a candidate, and no other candidate's number was higher. */
 import type { RecipeChecker } from "../../recipes/history.ts";
-import { livesUnder } from "../../recipes/key-lifetimes.ts";
+import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { violation } from "../describe.ts";
 
 const NAME = "the highest leads";
 const PREFIX = "election/";
-const OFFICE = "//office";
-const CANDIDATE = "//candidate/";
+const LEADER_SUFFIX = "//office";
+const CANDIDATE_INFIX = "//candidate/";
 
-export const highestLeads: RecipeChecker = {
+export const highestRankLeads: RecipeChecker = {
   name: NAME,
   source: "client/coordination/ranked-election.ts; Garcia-Molina 1982",
-  check(_history, truth) {
-    const lives = livesUnder(truth, PREFIX);
-    for (const office of lives.filter(({ key }) => key.endsWith(OFFICE))) {
-      const { revision } = office.created;
-      const number = Number(office.first.split(" ")[0]);
-      const candidates = office.key.slice(0, -OFFICE.length) + CANDIDATE;
-      const higher = lives.find(
+  check(_history, reference) {
+    const lifetimes = lifetimesUnder(reference, PREFIX);
+    for (const leader of lifetimes.filter(({ key }) => key.endsWith(LEADER_SUFFIX))) {
+      const { revision } = leader.created;
+      const rank = Number(leader.first.split(" ")[0]);
+      const candidates = leader.key.slice(0, -LEADER_SUFFIX.length) + CANDIDATE_INFIX;
+      const higher = lifetimes.find(
         ({ key, created, deleted, first }) =>
           key.startsWith(candidates) &&
           created.revision < revision &&
           (deleted === null || deleted.revision > revision) &&
-          Number(first) > number,
+          Number(first) > rank,
       );
       if (higher === undefined) continue;
-      const sentence = `${office.key} was taken at ${revision} with ${number}, though ${higher.key} stood with ${higher.first}`;
+      const sentence = `${leader.key} was taken at ${revision} with ${rank}, though ${higher.key} stood with ${higher.first}`;
       return violation(NAME, sentence);
     }
     return null;

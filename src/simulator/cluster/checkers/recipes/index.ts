@@ -1,25 +1,25 @@
 /** What must be true of all programs that use recipes. One property a file; pure functions, as the other checkers. */
 import type { RecipeChecker } from "../../recipes/history.ts";
-import { toldInTime } from "./abort-before-handover.ts";
+import { abortBeforeHandover } from "./abort-before-handover.ts";
 import { barriers } from "./barriers.ts";
 import { exactlyOnce } from "./exactly-once.ts";
 import { exclusion } from "./exclusion.ts";
 import { fairness } from "./fairness.ts";
 import { fencedWrites } from "./fenced-writes.ts";
-import { fences } from "./fencing-tokens.ts";
+import { fencingTokens } from "./fencing-tokens.ts";
 import { guardedWrites } from "./guarded-writes.ts";
-import { highestLeads } from "./highest-rank-leads.ts";
+import { highestRankLeads } from "./highest-rank-leads.ts";
 import { uniqueIds } from "./unique-ids.ts";
 
 export const recipeCheckers: readonly RecipeChecker[] = [
   exclusion,
-  toldInTime,
+  abortBeforeHandover,
   fairness,
-  fences,
+  fencingTokens,
   fencedWrites,
   guardedWrites,
   exactlyOnce,
   uniqueIds,
   barriers,
-  highestLeads,
+  highestRankLeads,
 ];

@@ -1,7 +1,7 @@
 /** Ids are given once, and those of one program grow. */
 import type { RecipeChecker } from "../../recipes/history.ts";
 import { violation } from "../describe.ts";
-import { grouped } from "./describe.ts";
+import { groupBy } from "./describe.ts";
 
 const NAME = "ids are given once";
 
@@ -9,10 +9,10 @@ export const uniqueIds: RecipeChecker = {
   name: NAME,
   source: "client/coordination/block-ids.ts, snowflake-ids.ts",
   check({ ids }) {
-    for (const [source, ofSource] of grouped(ids, ({ source }) => source)) {
+    for (const [source, sourceIds] of groupBy(ids, ({ source }) => source)) {
       const owners = new Map<bigint, string>();
       const highest = new Map<string, bigint>();
-      for (const { program, id } of ofSource) {
+      for (const { program, id } of sourceIds) {
         const owner = owners.get(id);
         if (owner !== undefined) return violation(NAME, `${id} of ${source} was given to ${owner} and to ${program}`);
         owners.set(id, program);

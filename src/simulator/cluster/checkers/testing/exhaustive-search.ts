@@ -4,56 +4,57 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import type { Call } from "../../history.ts";
-import { isAnsweredKv, isKvRequest, isUnknown, type KvRequest } from "../client-calls.ts";
+import { isKvRequest, isSuccessfulKv, isUnknown, type KvRequest } from "../client-calls.ts";
 import { PlainStore } from "./plain-store.ts";
 
 /** A call that was made, and the store's revision before it. */
-interface Made {
+interface AppliedRequest {
   readonly request: KvRequest;
   readonly before: number;
 }
 
 export function existsOrder(calls: readonly Call[]): boolean {
-  const open = calls.filter((call) => isAnsweredKv(call) || isUnknown(call));
-  const newest = Math.max(1, ...open.map(({ outcome }) => (outcome?.type === "answered" ? outcome.revision : 1)));
-  return tryAll(open, [], newest);
+  const remaining = calls.filter((call) => isSuccessfulKv(call) || isUnknown(call));
+  const newest = Math.max(1, ...remaining.map(({ outcome }) => (outcome?.type === "answered" ? outcome.revision : 1)));
+  return tryAll(remaining, [], newest);
 }
 
-function tryAll(open: readonly Call[], made: readonly Made[], newest: number): boolean {
-  const answered = open.filter(isAnsweredKv);
-  if (answered.length === 0) return true;
-  const firstReturn = Math.min(...answered.map(({ returned }) => returned.order));
-  return open.some((next) => {
+function tryAll(remaining: readonly Call[], prefix: readonly AppliedRequest[], newest: number): boolean {
+  const successful = remaining.filter(isSuccessfulKv);
+  if (successful.length === 0) return true;
+  const firstReturn = Math.min(...successful.map(({ returned }) => returned.order));
+  return remaining.some((next) => {
     const { request } = next;
     if (next.invoked.order > firstReturn || !isKvRequest(request)) return false;
-    const rest = open.filter((other) => other !== next);
-    for (let before = replay(made).revision; before <= newest; before++) {
-      const all = [...made, { request, before }];
-      if (isAnsweredKv(next) ? !isAnswer(made, next, before) : !isPossible(made, request, before)) continue;
+    const rest = remaining.filter((other) => other !== next);
+    for (let before = replay(prefix).revision; before <= newest; before++) {
+      const all = [...prefix, { request, before }];
+      if (isSuccessfulKv(next) ? !matchesResponse(prefix, next, before) : !isPossible(prefix, request, before))
+        continue;
       if (tryAll(rest, all, newest)) return true;
     }
     return false;
   });
 }
 
-function replay(made: readonly Made[]): PlainStore {
+function replay(prefix: readonly AppliedRequest[]): PlainStore {
   const store = new PlainStore();
-  for (const { request, before } of made) {
+  for (const { request, before } of prefix) {
     store.skipTo(before);
     store.apply(request);
   }
   return store;
 }
 
-function isPossible(made: readonly Made[], request: KvRequest, before: number): boolean {
-  const store = replay(made);
+function isPossible(prefix: readonly AppliedRequest[], request: KvRequest, before: number): boolean {
+  const store = replay(prefix);
   store.skipTo(before);
   return store.apply(request) !== null;
 }
 
-function isAnswer(made: readonly Made[], { request, outcome }: Call, before: number): boolean {
+function matchesResponse(prefix: readonly AppliedRequest[], { request, outcome }: Call, before: number): boolean {
   if (outcome?.type !== "answered" || !isKvRequest(request)) return false;
-  const store = replay(made);
+  const store = replay(prefix);
   store.skipTo(before);
   const applied = store.apply(request);
   if (applied === null || applied.revision !== outcome.revision) return false;

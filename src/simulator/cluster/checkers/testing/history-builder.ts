@@ -4,20 +4,20 @@ import type {
   Call,
   ClientRequest,
   ClientResult,
+  CommittedChange,
+  CommittedLease,
+  EventTime,
   GuardedWrite,
   History,
-  Moment,
   Outcome,
-  TrueChange,
-  TrueLease,
-  Truth,
+  ReferenceHistory,
   WatchMessage,
   WatchRecord,
 } from "../../history.ts";
 import { isKvRequest } from "../client-calls.ts";
 import { PlainStore } from "./plain-store.ts";
 
-type WithoutMoment<Message> = Message extends unknown ? Omit<Message, "moment"> : never;
+type WithoutTime<Message> = Message extends unknown ? Omit<Message, "moment"> : never;
 
 export class HistoryBuilder {
   /** Milliseconds; each moment is one later than the one before, unless it is set. */
@@ -26,9 +26,9 @@ export class HistoryBuilder {
   readonly calls: Call[] = [];
   readonly watches: WatchRecord[] = [];
   readonly guardedWrites: GuardedWrite[] = [];
-  readonly changes: TrueChange[] = [];
-  readonly leases: TrueLease[] = [];
-  readonly compactions: { revision: number; committed: Moment }[] = [];
+  readonly changes: CommittedChange[] = [];
+  readonly leases: CommittedLease[] = [];
+  readonly compactions: { revision: number; committed: EventTime }[] = [];
   clockDrift = 0.01;
   readonly #effects = new Map<Call, Outcome>();
   #order = 0;
@@ -38,12 +38,12 @@ export class HistoryBuilder {
     return { calls, watches, guardedWrites, clockDrift };
   }
 
-  get truth(): Truth {
+  get reference(): ReferenceHistory {
     const { changes, leases, compactions } = this;
     return { changes, leases, compactions };
   }
 
-  moment(): Moment {
+  tick(): EventTime {
     this.at += 1;
     this.#order += 1;
     return { at: this.at, order: this.#order };
@@ -51,8 +51,8 @@ export class HistoryBuilder {
 
   invoke(client: number, request: ClientRequest, member: bigint = 1n): Call {
     const id = this.calls.length + 1;
-    const invoked = this.moment();
-    const call: Call = { id, client, member, life: 1, request, invoked, returned: null, outcome: null };
+    const invoked = this.tick();
+    const call: Call = { id, client, member, incarnation: 1, request, invoked, returned: null, outcome: null };
     this.calls.push(call);
     return call;
   }
@@ -69,11 +69,11 @@ export class HistoryBuilder {
 
   /** With what its effect was, or with what the test says. */
   return(call: Call, outcome: Outcome | null = null): void {
-    call.returned = this.moment();
+    call.returned = this.tick();
     call.outcome = outcome ?? this.#effects.get(call) ?? null;
   }
 
-  lose(call: Call): void {
+  timeOut(call: Call): void {
     this.return(call, { type: "unknown", message: "timed out" });
   }
 
@@ -86,7 +86,7 @@ export class HistoryBuilder {
   }
 
   /** A call that is answered as the test says, whatever would be true. */
-  pretend(client: number, request: ClientRequest, revision: number, result: ClientResult, member: bigint = 1n): Call {
+  fakeCall(client: number, request: ClientRequest, revision: number, result: ClientResult, member: bigint = 1n): Call {
     const call = this.invoke(client, request, member);
     this.return(call, { type: "answered", revision, result });
     return call;
@@ -95,21 +95,21 @@ export class HistoryBuilder {
   commit(events: readonly WatchEvent[], revokedLease: LeaseId | null = null): void {
     if (events.length === 0) return;
     const { revision } = this.store;
-    this.changes.push({ revision, events, index: revision, committed: this.moment(), revokedLease });
+    this.changes.push({ revision, events, index: revision, committed: this.tick(), revokedLease });
   }
 
   grant(id: LeaseId, ttl: number): void {
-    this.leases.push({ id, ttl, granted: this.moment(), revoked: null, revokedRevision: null });
+    this.leases.push({ id, ttl, granted: this.tick(), revoked: null, revokedRevision: null });
   }
 
   /** The lease ends, by whatever cause, and its keys with it. */
-  end(id: LeaseId): void {
+  endLease(id: LeaseId): void {
     const events = this.store.revoke(id);
     this.commit(events, id);
     const at = this.leases.findLastIndex((lease) => lease.id === id);
     const lease = this.leases[at];
     if (lease === undefined) return;
-    const revoked = (events.length > 0 ? this.changes.at(-1)?.committed : undefined) ?? this.moment();
+    const revoked = (events.length > 0 ? this.changes.at(-1)?.committed : undefined) ?? this.tick();
     this.leases[at] = { ...lease, revoked, revokedRevision: this.store.revision };
   }
 
@@ -131,8 +131,8 @@ export class HistoryBuilder {
     return record;
   }
 
-  tell({ messages }: WatchRecord, message: WithoutMoment<WatchMessage>): void {
-    messages.push({ ...message, moment: this.moment() });
+  deliver({ messages }: WatchRecord, message: WithoutTime<WatchMessage>): void {
+    messages.push({ ...message, moment: this.tick() });
   }
 
   /** What a watcher of everything is told of revisions. */
@@ -143,7 +143,7 @@ export class HistoryBuilder {
   }
 
   writeGuarded(lock: string, client: number, fence: number, accepted: boolean): void {
-    this.guardedWrites.push({ lock, client, fence, accepted, moment: this.moment() });
+    this.guardedWrites.push({ lock, client, fence, accepted, moment: this.tick() });
   }
 
   #apply(request: ClientRequest): ClientResult | null {
@@ -154,13 +154,13 @@ export class HistoryBuilder {
     }
     switch (request.type) {
       case "compact":
-        this.compactions.push({ revision: request.revision, committed: this.moment() });
+        this.compactions.push({ revision: request.revision, committed: this.tick() });
         return { type: "compact" };
       case "leaseGrant":
         this.grant(request.id, request.ttl);
         return { type: "leaseGrant", ttl: request.ttl };
       case "leaseRevoke":
-        this.end(request.id);
+        this.endLease(request.id);
         return { type: "leaseRevoke" };
       case "leaseKeepAlive": {
         const lease = this.leases.findLast(({ id }) => id === request.id);

@@ -2,20 +2,24 @@
 import type { SeededRandom } from "../../../../server/consensus/random.ts";
 import type { KeyValue, RangeResult } from "../../../../shared/wire/kv.ts";
 import type { Call, Outcome } from "../../history.ts";
-import { type AnsweredKvCall, hasChanged, isAnsweredKv, isSerializable, isUnknown } from "../client-calls.ts";
+import { hasChanged, isSerializable, isSuccessfulKv, isUnknown, type SuccessfulKvCall } from "../client-calls.ts";
 import type { RandomHistory } from "./random-history.ts";
 
-type Answered = Extract<Outcome, { type: "answered" }>;
+type SuccessfulOutcome = Extract<Outcome, { type: "answered" }>;
 
 export type Mutation = (history: RandomHistory, random: SeededRandom) => RandomHistory | null;
 
 /** A call of the history with another outcome; null: it has none any more, or it never was. */
-function withCall({ history, truth }: RandomHistory, call: Call, changed: Call | null): RandomHistory {
+function withCall({ history, reference }: RandomHistory, call: Call, changed: Call | null): RandomHistory {
   const calls = history.calls.flatMap((other) => (other !== call ? [other] : changed === null ? [] : [changed]));
-  return { history: { ...history, calls }, truth };
+  return { history: { ...history, calls }, reference };
 }
 
-function withAnswer(history: RandomHistory, call: AnsweredKvCall, change: Partial<Answered>): RandomHistory {
+function withResponse(
+  history: RandomHistory,
+  call: SuccessfulKvCall,
+  change: Partial<SuccessfulOutcome>,
+): RandomHistory {
   return withCall(history, call, { ...call, outcome: { ...call.outcome, ...change } });
 }
 
@@ -23,13 +27,16 @@ function pick<T>(from: readonly T[], random: SeededRandom): T | null {
   return from[random.below(Math.max(1, from.length))] ?? null;
 }
 
-function answered({ history }: RandomHistory, holds: (call: AnsweredKvCall) => boolean): AnsweredKvCall[] {
-  return history.calls.filter(isAnsweredKv).filter((call) => !isSerializable(call.request) && holds(call));
+function successfulCalls(
+  { history }: RandomHistory,
+  predicate: (call: SuccessfulKvCall) => boolean,
+): SuccessfulKvCall[] {
+  return history.calls.filter(isSuccessfulKv).filter((call) => !isSerializable(call.request) && predicate(call));
 }
 
 /** Reads that told some keys and their values. */
-function reads(history: RandomHistory): AnsweredKvCall[] {
-  return answered(history, ({ request, outcome: { result } }) => {
+function reads(history: RandomHistory): SuccessfulKvCall[] {
+  return successfulCalls(history, ({ request, outcome: { result } }) => {
     return (
       request.type === "range" && !request.request.keysOnly && result.type === "range" && result.result.kvs.length > 0
     );
@@ -38,12 +45,12 @@ function reads(history: RandomHistory): AnsweredKvCall[] {
 
 function withRange(
   history: RandomHistory,
-  call: AnsweredKvCall,
+  call: SuccessfulKvCall,
   change: (range: RangeResult) => RangeResult,
 ): RandomHistory {
   const { result } = call.outcome;
   return result.type === "range"
-    ? withAnswer(history, call, { result: { type: "range", result: change(result.result) } })
+    ? withResponse(history, call, { result: { type: "range", result: change(result.result) } })
     : history;
 }
 
@@ -57,7 +64,7 @@ function withFirstKv(history: RandomHistory, random: SeededRandom, change: Parti
 }
 
 /** In answers to calls. */
-export const answerMutations: Readonly<Record<string, Mutation>> = {
+export const responseMutations: Readonly<Record<string, Mutation>> = {
   "a value that was never written": (history, random) => withFirstKv(history, random, { value: "from nowhere" }),
   "a version number that is too great": (history, random) => withFirstKv(history, random, { version: 1_000 }),
   "a create revision of the past": (history, random) => withFirstKv(history, random, { createRevision: 1 }),
@@ -71,30 +78,32 @@ export const answerMutations: Readonly<Record<string, Mutation>> = {
     return call && withRange(history, call, (range) => ({ ...range, count: range.count + 1 }));
   },
   "a revision given twice": (history, random) => {
-    const [first, second] = answered(history, ({ outcome }) => hasChanged(outcome.result)).slice(random.below(5));
+    const [first, second] = successfulCalls(history, ({ outcome }) => hasChanged(outcome.result)).slice(
+      random.below(5),
+    );
     if (first === undefined || second === undefined) return null;
-    return withAnswer(history, second, { revision: first.outcome.revision });
+    return withResponse(history, second, { revision: first.outcome.revision });
   },
   "a read of a revision long ago": (history, random) => {
-    const [first] = answered(history, () => true);
+    const [first] = successfulCalls(history, () => true);
     const call = pick(reads(history).slice(-10), random);
     if (first === undefined || call === null || call.outcome.revision < first.outcome.revision + 10) return null;
-    return withAnswer(history, call, { revision: first.outcome.revision });
+    return withResponse(history, call, { revision: first.outcome.revision });
   },
   "a deletion that deleted one key more": (history, random) => {
     const call = pick(
-      answered(history, ({ outcome }) => outcome.result.type === "deleteRange"),
+      successfulCalls(history, ({ outcome }) => outcome.result.type === "deleteRange"),
       random,
     );
     if (call === null || call.outcome.result.type !== "deleteRange") return null;
     const { result } = call.outcome.result;
-    return withAnswer(history, call, {
+    return withResponse(history, call, {
       result: { type: "deleteRange", result: { ...result, deleted: result.deleted + 1 } },
     });
   },
   "a transaction that went the other way": (history, random) => {
     const call = pick(
-      answered(history, ({ request, outcome }) => {
+      successfulCalls(history, ({ request, outcome }) => {
         if (request.type !== "txn" || outcome.result.type !== "txn" || request.request.compare.length === 0)
           return false;
         return request.request.success.length === 0 && request.request.failure.length === 0;
@@ -103,7 +112,9 @@ export const answerMutations: Readonly<Record<string, Mutation>> = {
     );
     if (call === null || call.outcome.result.type !== "txn") return null;
     const { result } = call.outcome.result;
-    return withAnswer(history, call, { result: { type: "txn", result: { ...result, succeeded: !result.succeeded } } });
+    return withResponse(history, call, {
+      result: { type: "txn", result: { ...result, succeeded: !result.succeeded } },
+    });
   },
   "two answers that were swapped": (history, random) => {
     const calls = reads(history);
@@ -115,8 +126,8 @@ export const answerMutations: Readonly<Record<string, Mutation>> = {
         random,
       );
     if (one === null || other === null) return null;
-    const first = withAnswer(history, one, { result: other.outcome.result });
-    return withAnswer(first, other, { result: one.outcome.result });
+    const first = withResponse(history, one, { result: other.outcome.result });
+    return withResponse(first, other, { result: one.outcome.result });
   },
   "a write whose effect was seen, but that nobody made": (history, random) => {
     const read = pick(reads(history), random);
@@ -157,7 +168,7 @@ export const subtleMutations: readonly Mutation[] = [
   (history, random) => shiftRevision(history, random, -1),
   (history, random) => {
     const call = pick(
-      answered(history, () => true),
+      successfulCalls(history, () => true),
       random,
     );
     return call && withCall(history, call, { ...call, outcome: { type: "unknown", message: "timed out" } });
@@ -184,16 +195,16 @@ function shiftKv(
 
 function shiftRevision(history: RandomHistory, random: SeededRandom, by: number): RandomHistory | null {
   const call = pick(
-    answered(history, ({ request }) => request.type !== "txn"),
+    successfulCalls(history, ({ request }) => request.type !== "txn"),
     random,
   );
-  return call && withAnswer(history, call, { revision: call.outcome.revision + by });
+  return call && withResponse(history, call, { revision: call.outcome.revision + by });
 }
 
-function hasSameKvs(a: AnsweredKvCall, b: AnsweredKvCall): boolean {
-  return JSON.stringify(a.outcome.result, text) === JSON.stringify(b.outcome.result, text);
+function hasSameKvs(a: SuccessfulKvCall, b: SuccessfulKvCall): boolean {
+  return JSON.stringify(a.outcome.result, bigintReplacer) === JSON.stringify(b.outcome.result, bigintReplacer);
 }
 
-function text(_: string, value: unknown): unknown {
+function bigintReplacer(_: string, value: unknown): unknown {
   return typeof value === "bigint" ? String(value) : value;
 }

@@ -24,13 +24,13 @@ export interface Applied {
   readonly events: readonly WatchEvent[];
 }
 
-const COMPARED = ["version", "createRevision", "modRevision", "value", "lease"] as const;
-const NOTHING = { version: 0, createRevision: 0, modRevision: 0, value: "", lease: 0n };
-const SORTED = ["key", "version", "createRevision", "modRevision", "value"] as const;
+const COMPARE_FIELDS = ["version", "createRevision", "modRevision", "value", "lease"] as const;
+const MISSING_KEY = { version: 0, createRevision: 0, modRevision: 0, value: "", lease: 0n };
+const SORT_FIELDS = ["key", "version", "createRevision", "modRevision", "value"] as const;
 
 export class PlainStore {
   revision = 1;
-  readonly #now = new Map<string, KeyValue>();
+  readonly #current = new Map<string, KeyValue>();
   readonly #past: ReadonlyMap<string, KeyValue>[] = [new Map(), new Map()];
   #events: WatchEvent[] = [];
 
@@ -38,24 +38,24 @@ export class PlainStore {
   apply(request: KvRequest): Applied | null {
     if (!this.#isPossible(request)) return null;
     const { type, result } = this.#op(request) as ResponseOp;
-    return { revision: this.#end(), result: { type, result } as KvResult, events: this.#taken() };
+    return { revision: this.#finishRevision(), result: { type, result } as KvResult, events: this.#takeEvents() };
   }
 
   /** Others have made changes elsewhere, up to a revision. */
   skipTo(revision: number): void {
-    for (; this.revision < revision; this.revision++) this.#past.push(new Map(this.#now));
+    for (; this.revision < revision; this.revision++) this.#past.push(new Map(this.#current));
   }
 
   /** Deletes all keys on a lease. */
   revoke(lease: bigint): readonly WatchEvent[] {
-    const keys = [...this.#now.values()].filter((kv) => kv.lease === lease).map(({ key }) => key);
+    const keys = [...this.#current.values()].filter((kv) => kv.lease === lease).map(({ key }) => key);
     for (const key of keys.sort()) this.#delete(key);
-    this.#end();
-    return this.#taken();
+    this.#finishRevision();
+    return this.#takeEvents();
   }
 
   range(request: RangeRequest): RangeResult {
-    const state = request.revision > 0 ? this.#past[request.revision] : this.#now;
+    const state = request.revision > 0 ? this.#past[request.revision] : this.#current;
     const all = sorted(state ?? new Map()).filter(({ key }) => isInRange(key, request));
     if (request.countOnly) return { kvs: [], more: false, count: all.length, keysOnly: false };
     const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
@@ -66,7 +66,7 @@ export class PlainStore {
       .filter((kv) => maxCreateRevision === 0 || kv.createRevision <= maxCreateRevision);
     const isFiltered = minModRevision + maxModRevision + minCreateRevision + maxCreateRevision > 0;
     if (request.limit > 0 && request.sortOrder === 0 && !isFiltered) kvs = kvs.slice(0, request.limit + 1);
-    const field = SORTED[request.sortTarget] ?? "key";
+    const field = SORT_FIELDS[request.sortTarget] ?? "key";
     kvs.sort((a, b) => (a[field] < b[field] ? -1 : a[field] > b[field] ? 1 : 0) * (request.sortOrder === 2 ? -1 : 1));
     const more = request.limit > 0 && kvs.length > request.limit;
     if (more) kvs = kvs.slice(0, request.limit);
@@ -75,15 +75,15 @@ export class PlainStore {
     return { kvs, more, count: all.length, keysOnly: false };
   }
 
-  #end(): number {
+  #finishRevision(): number {
     if (this.#events.length > 0) {
       this.revision += 1;
-      this.#past.push(new Map(this.#now));
+      this.#past.push(new Map(this.#current));
     }
     return this.revision;
   }
 
-  #taken(): readonly WatchEvent[] {
+  #takeEvents(): readonly WatchEvent[] {
     const events = this.#events;
     this.#events = [];
     return events;
@@ -94,27 +94,27 @@ export class PlainStore {
       case "range":
         return op.request.revision <= this.revision;
       case "put":
-        return !(op.request.ignoreValue || op.request.ignoreLease) || this.#now.has(op.request.key);
+        return !(op.request.ignoreValue || op.request.ignoreLease) || this.#current.has(op.request.key);
       case "txn":
-        return this.#way(op.request).every((inner) => this.#isPossible(inner));
+        return this.#chooseBranch(op.request).every((inner) => this.#isPossible(inner));
       case "deleteRange":
       case "empty":
         return true;
     }
   }
 
-  #way({ compare, success, failure }: TxnRequest): readonly RequestOp[] {
+  #chooseBranch({ compare, success, failure }: TxnRequest): readonly RequestOp[] {
     return compare.every((one) => this.#holds(one)) ? success : failure;
   }
 
   #holds(compare: Compare): boolean {
-    const found = [...this.#now.values()].filter(({ key }) => isInRange(key, compare));
+    const found = [...this.#current.values()].filter(({ key }) => isInRange(key, compare));
     if (found.length === 0 && compare.target === 3) return false;
-    const field = COMPARED[compare.target] ?? "version";
-    return (found.length === 0 ? [NOTHING] : found).every((kv) => {
-      const is = kv[field];
-      const wanted = compare[field];
-      return [is === wanted, is > wanted, is < wanted, is !== wanted][compare.result] ?? true;
+    const field = COMPARE_FIELDS[compare.target] ?? "version";
+    return (found.length === 0 ? [MISSING_KEY] : found).every((kv) => {
+      const actual = kv[field];
+      const expected = compare[field];
+      return [actual === expected, actual > expected, actual < expected, actual !== expected][compare.result] ?? true;
     });
   }
 
@@ -127,9 +127,9 @@ export class PlainStore {
         return { type: "put", result, revision: this.#header };
       }
       case "deleteRange": {
-        const gone = sorted(this.#now).filter(({ key }) => isInRange(key, op.request));
-        for (const { key } of gone) this.#delete(key);
-        const result = { deleted: gone.length, prevKvs: op.request.prevKv ? gone : [] };
+        const deletedKvs = sorted(this.#current).filter(({ key }) => isInRange(key, op.request));
+        for (const { key } of deletedKvs) this.#delete(key);
+        const result = { deleted: deletedKvs.length, prevKvs: op.request.prevKv ? deletedKvs : [] };
         return { type: "deleteRange", result, revision: this.#header };
       }
       case "txn":
@@ -143,19 +143,19 @@ export class PlainStore {
     // Inner comparisons see nothing of what the outer transaction writes, so the whole way is chosen first.
     const chosen = new Map<TxnRequest, readonly RequestOp[]>();
     const choose = (one: TxnRequest): void => {
-      const way = this.#way(one);
-      chosen.set(one, way);
-      for (const op of way) if (op.type === "txn") choose(op.request);
+      const branch = this.#chooseBranch(one);
+      chosen.set(one, branch);
+      for (const op of branch) if (op.type === "txn") choose(op.request);
     };
     choose(request);
-    const make = (one: TxnRequest): TxnResult => {
-      const way = chosen.get(one) ?? [];
-      const responses = way.map((op): ResponseOp | null =>
-        op.type === "txn" ? { type: "txn", result: make(op.request), revision: 0 } : this.#op(op),
+    const execute = (one: TxnRequest): TxnResult => {
+      const branch = chosen.get(one) ?? [];
+      const responses = branch.map((op): ResponseOp | null =>
+        op.type === "txn" ? { type: "txn", result: execute(op.request), revision: 0 } : this.#op(op),
       );
-      return { succeeded: way === one.success, responses: responses.filter((response) => response !== null) };
+      return { succeeded: branch === one.success, responses: responses.filter((response) => response !== null) };
     };
-    return make(request);
+    return execute(request);
   }
 
   get #header(): number {
@@ -163,7 +163,7 @@ export class PlainStore {
   }
 
   #put({ key, value, lease, prevKv, ignoreValue, ignoreLease }: PutRequest): KeyValue | null {
-    const before = this.#now.get(key) ?? null;
+    const before = this.#current.get(key) ?? null;
     const kv: KeyValue = {
       key,
       value: ignoreValue ? (before?.value ?? "") : value,
@@ -172,14 +172,14 @@ export class PlainStore {
       createRevision: before?.createRevision ?? this.revision + 1,
       version: (before?.version ?? 0) + 1,
     };
-    this.#now.set(key, kv);
+    this.#current.set(key, kv);
     this.#events.push({ type: "put", kv, prevKv: before });
     return prevKv ? before : null;
   }
 
   #delete(key: string): void {
-    const prevKv = this.#now.get(key) ?? null;
-    this.#now.delete(key);
+    const prevKv = this.#current.get(key) ?? null;
+    this.#current.delete(key);
     const kv = { key, value: "", lease: 0n, modRevision: this.revision + 1, createRevision: 0, version: 0 };
     this.#events.push({ type: "delete", kv, prevKv });
   }

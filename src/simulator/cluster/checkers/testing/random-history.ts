@@ -7,13 +7,13 @@ import type { WatchEvent } from "../../../../shared/wire/kv.ts";
 import type {
   Call,
   ClientRequest,
+  CommittedChange,
+  CommittedLease,
+  EventTime,
   GuardedWrite,
   History,
-  Moment,
   Outcome,
-  TrueChange,
-  TrueLease,
-  Truth,
+  ReferenceHistory,
 } from "../../history.ts";
 import { isKvRequest, isSerializable, type KvRequest } from "../client-calls.ts";
 import { PlainStore } from "./plain-store.ts";
@@ -34,7 +34,7 @@ export interface RandomHistoryOptions {
 
 export interface RandomHistory {
   readonly history: History;
-  readonly truth: Truth;
+  readonly reference: ReferenceHistory;
 }
 
 const MEMBERS = [1n, 2n, 3n] as const;
@@ -44,14 +44,14 @@ const LOCKS = ["lock/a", "lock/b"] as const;
 const OUT_OF_RANGE = 11;
 
 export function randomHistory(options: RandomHistoryOptions): RandomHistory {
-  return new HistoryMaker(options).run();
+  return new HistoryGenerator(options).run();
 }
 
 interface Lease {
   readonly id: bigint;
-  readonly granted: Moment;
+  readonly granted: EventTime;
   deadline: number;
-  revoked: Moment | null;
+  revoked: EventTime | null;
   revokedRevision: number | null;
 }
 
@@ -65,7 +65,7 @@ interface Client {
   fence: { readonly lock: string; readonly revision: number } | null;
 }
 
-class HistoryMaker {
+class HistoryGenerator {
   readonly #options: Required<RandomHistoryOptions>;
   readonly #random: SeededRandom;
   readonly #requests: RandomRequests;
@@ -74,9 +74,9 @@ class HistoryMaker {
   readonly #calls: Call[] = [];
   /** Given up before they took effect: they may yet. */
   readonly #lost: Call[] = [];
-  readonly #changes: TrueChange[] = [];
+  readonly #changes: CommittedChange[] = [];
   readonly #leases: Lease[] = [];
-  readonly #compactions: { revision: number; committed: Moment }[] = [];
+  readonly #compactions: { revision: number; committed: EventTime }[] = [];
   readonly #watches: SimpleWatch[] = [];
   readonly #guardedWrites: GuardedWrite[] = [];
   readonly #fences = new Map<string, number>();
@@ -101,8 +101,8 @@ class HistoryMaker {
   }
 
   run(): RandomHistory {
-    while (this.#calls.length < this.#options.calls) this.#turn();
-    const leases = this.#leases.map(({ deadline: _, ...lease }): TrueLease => ({ ...lease, ttl: TTL }));
+    while (this.#calls.length < this.#options.calls) this.#step();
+    const leases = this.#leases.map(({ deadline: _, ...lease }): CommittedLease => ({ ...lease, ttl: TTL }));
     return {
       history: {
         calls: this.#calls,
@@ -110,22 +110,22 @@ class HistoryMaker {
         guardedWrites: this.#guardedWrites,
         clockDrift: DRIFT,
       },
-      truth: { changes: this.#changes, leases, compactions: this.#compactions },
+      reference: { changes: this.#changes, leases, compactions: this.#compactions },
     };
   }
 
-  #moment(): Moment {
+  #tick(): EventTime {
     this.#at += this.#random.below(3);
     this.#order += 1;
     return { at: this.#at, order: this.#order };
   }
 
-  #turn(): void {
+  #step(): void {
     const random = this.#random;
     const client = this.#clients[random.below(this.#clients.length)] as Client;
     if (client.call === null) this.#invoke(client);
     else if (client.outcome !== null) this.#return(client, client.outcome);
-    else if (random.chance(this.#options.unknown)) this.#giveUp(client, client.call);
+    else if (random.chance(this.#options.unknown)) this.#timeOut(client, client.call);
     else client.outcome = this.#perform(client, client.call);
     if (this.#lost.length > 0 && random.chance(0.01)) this.#performLost();
     if (!this.#options.isRich) return;
@@ -143,9 +143,9 @@ class HistoryMaker {
       id,
       client: client.id,
       member: client.member,
-      life: 1,
+      incarnation: 1,
       request,
-      invoked: this.#moment(),
+      invoked: this.#tick(),
       returned: null,
       outcome: null,
     };
@@ -184,7 +184,7 @@ class HistoryMaker {
     const { call } = client;
     client.call = null;
     if (call === null) return;
-    call.returned = this.#moment();
+    call.returned = this.#tick();
     call.outcome = outcome;
     if (outcome.type !== "answered") return;
     const { result, revision } = outcome;
@@ -195,8 +195,8 @@ class HistoryMaker {
     if (lock !== undefined) client.fence = { lock, revision };
   }
 
-  #giveUp(client: Client, call: Call): void {
-    const moment = this.#moment();
+  #timeOut(client: Client, call: Call): void {
+    const moment = this.#tick();
     client.call = null;
     call.returned = moment;
     call.outcome = { type: "unknown", message: "timed out" };
@@ -214,7 +214,7 @@ class HistoryMaker {
   #perform(client: Client, call: Call): Outcome {
     const { request } = call;
     if (isKvRequest(request)) return this.#performKv(client, request);
-    const answered = (result: Extract<Outcome, { type: "answered" }>["result"]): Outcome => ({
+    const success = (result: Extract<Outcome, { type: "answered" }>["result"]): Outcome => ({
       type: "answered",
       revision: this.#store.revision,
       result,
@@ -223,24 +223,24 @@ class HistoryMaker {
       case "compact":
         if (request.revision <= this.#compacted) return refused(OUT_OF_RANGE, "required revision has been compacted");
         this.#compacted = request.revision;
-        this.#compactions.push({ revision: request.revision, committed: this.#moment() });
-        return answered({ type: "compact" });
+        this.#compactions.push({ revision: request.revision, committed: this.#tick() });
+        return success({ type: "compact" });
       case "leaseGrant": {
-        const granted = this.#moment();
+        const granted = this.#tick();
         const deadline = granted.at + 1_000 * TTL;
         this.#leases.push({ id: request.id, granted, deadline, revoked: null, revokedRevision: null });
-        return answered({ type: "leaseGrant", ttl: TTL });
+        return success({ type: "leaseGrant", ttl: TTL });
       }
       case "leaseRevoke": {
         const lease = this.#lease(request.id);
         if (lease === null) return refused(5, "requested lease not found");
         this.#revoke(lease);
-        return answered({ type: "leaseRevoke" });
+        return success({ type: "leaseRevoke" });
       }
       case "leaseKeepAlive": {
         const lease = this.#lease(request.id);
         if (lease !== null) lease.deadline = this.#at + 1_000 * TTL;
-        return answered({ type: "leaseKeepAlive", ttl: lease === null ? 0 : TTL });
+        return success({ type: "leaseKeepAlive", ttl: lease === null ? 0 : TTL });
       }
     }
   }
@@ -253,7 +253,7 @@ class HistoryMaker {
     }
     const lease = request.type === "put" ? request.request.lease : this.#leaseOfLock(request);
     if (lease !== 0n && this.#lease(lease) === null) return refused(5, "requested lease not found");
-    if (readsBefore(request, this.#compacted)) return refused(OUT_OF_RANGE, "required revision has been compacted");
+    if (readsCompacted(request, this.#compacted)) return refused(OUT_OF_RANGE, "required revision has been compacted");
     const applied = this.#store.apply(request);
     if (applied === null) return refused(3, "key not found");
     this.#commit(applied.events, null);
@@ -269,7 +269,7 @@ class HistoryMaker {
   #commit(events: readonly WatchEvent[], revokedLease: bigint | null): void {
     if (events.length === 0) return;
     const revision = this.#store.revision;
-    this.#changes.push({ revision, events, index: revision + 3, committed: this.#moment(), revokedLease });
+    this.#changes.push({ revision, events, index: revision + 3, committed: this.#tick(), revokedLease });
   }
 
   #lease(id: bigint): Lease | null {
@@ -278,12 +278,12 @@ class HistoryMaker {
 
   #revoke(lease: Lease): void {
     this.#commit(this.#store.revoke(lease.id), lease.id);
-    lease.revoked = this.#changes.at(-1)?.revokedLease === lease.id ? this.#lastCommitted() : this.#moment();
+    lease.revoked = this.#changes.at(-1)?.revokedLease === lease.id ? this.#lastCommitted() : this.#tick();
     lease.revokedRevision = this.#store.revision;
   }
 
-  #lastCommitted(): Moment {
-    return this.#changes.at(-1)?.committed ?? this.#moment();
+  #lastCommitted(): EventTime {
+    return this.#changes.at(-1)?.committed ?? this.#tick();
   }
 
   #expire(): void {
@@ -300,20 +300,20 @@ class HistoryMaker {
       : { key: `key/${String(random.below(this.#options.keys)).padStart(3, "0")}`, rangeEnd: "" };
     const flags = { prevKv: random.chance(0.5), noPut: random.chance(0.1), noDelete: random.chance(0.1) };
     const record = { client: client.id, member: client.member, ...range, startRevision: start, ...flags };
-    this.#watches.push(new SimpleWatch(record, this.#moment(), this.#store.revision));
+    this.#watches.push(new SimpleWatch(record, this.#tick(), this.#store.revision));
   }
 
   #deliver(watch: SimpleWatch): void {
     const upTo = watch.next + this.#random.below(20);
     watch.deliver(this.#changes, Math.min(upTo, this.#store.revision), this.#compacted, this.#random, () =>
-      this.#moment(),
+      this.#tick(),
     );
   }
 
   #writeGuarded(client: Client, { lock, revision }: { readonly lock: string; readonly revision: number }): void {
     const newest = this.#fences.get(lock) ?? 0;
     const accepted = revision >= newest;
-    this.#guardedWrites.push({ lock, client: client.id, fence: revision, moment: this.#moment(), accepted });
+    this.#guardedWrites.push({ lock, client: client.id, fence: revision, moment: this.#tick(), accepted });
     if (accepted) this.#fences.set(lock, revision);
     else client.fence = null;
   }
@@ -324,10 +324,10 @@ function refused(code: number, message: string): Outcome {
 }
 
 /** Whether a range on the way that a request would go, or on any, is compacted: then all of it is refused here. */
-function readsBefore(request: KvRequest, compacted: number): boolean {
+function readsCompacted(request: KvRequest, compacted: number): boolean {
   const ops = request.type === "txn" ? [...request.request.success, ...request.request.failure] : [request];
   return ops.some((op) => {
-    if (op.type === "txn") return readsBefore(op, compacted);
+    if (op.type === "txn") return readsCompacted(op, compacted);
     return op.type === "range" && op.request.revision > 0 && op.request.revision < compacted;
   });
 }

@@ -17,17 +17,17 @@ export const ALL_KEYS: { readonly key: string; readonly rangeEnd: string } = { k
 
 type PlainOp<Type extends KvRequest["type"]> = Extract<RequestOp, { type: Type }>;
 
-export function read(key: string, more: Partial<RangeRequest> = {}): PlainOp<"range"> {
-  return { type: "range", request: rangeRequest(key, more) };
+export function read(key: string, overrides: Partial<RangeRequest> = {}): PlainOp<"range"> {
+  return { type: "range", request: rangeRequest(key, overrides) };
 }
 
-export function put(key: string, value: string, more: Partial<PutRequest> = {}): PlainOp<"put"> {
-  const request = { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false, ...more };
+export function put(key: string, value: string, overrides: Partial<PutRequest> = {}): PlainOp<"put"> {
+  const request = { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false, ...overrides };
   return { type: "put", request };
 }
 
-export function remove(key: string, more: Partial<DeleteRangeRequest> = {}): PlainOp<"deleteRange"> {
-  return { type: "deleteRange", request: { key, rangeEnd: "", prevKv: false, ...more } };
+export function remove(key: string, overrides: Partial<DeleteRangeRequest> = {}): PlainOp<"deleteRange"> {
+  return { type: "deleteRange", request: { key, rangeEnd: "", prevKv: false, ...overrides } };
 }
 
 export function txn(
@@ -39,7 +39,7 @@ export function txn(
 }
 
 /** Equal to what is given; version 0 by itself: there is no such key. */
-export function compare(key: string, target: keyof typeof CompareTarget, more: Partial<Compare> = {}): Compare {
+export function compare(key: string, target: keyof typeof CompareTarget, overrides: Partial<Compare> = {}): Compare {
   return {
     key,
     rangeEnd: "",
@@ -50,11 +50,11 @@ export function compare(key: string, target: keyof typeof CompareTarget, more: P
     modRevision: 0,
     value: "",
     lease: 0n,
-    ...more,
+    ...overrides,
   };
 }
 
 /** A version that was put once, at `modRevision`, unless more is said. */
-export function version(key: string, value: string, modRevision: number, more: Partial<KeyValue> = {}): KeyValue {
-  return { key, value, modRevision, createRevision: modRevision, version: 1, lease: 0n, ...more };
+export function version(key: string, value: string, modRevision: number, overrides: Partial<KeyValue> = {}): KeyValue {
+  return { key, value, modRevision, createRevision: modRevision, version: 1, lease: 0n, ...overrides };
 }

@@ -4,7 +4,7 @@
  */
 import type { TransactionChecker, Transfer } from "../../transactions/history.ts";
 import { violation } from "../describe.ts";
-import { booksOf } from "./commits.ts";
+import { commitsByParticipant } from "./commits.ts";
 import { transferText } from "./describe.ts";
 
 const NAME = "all places commit, or none";
@@ -12,30 +12,31 @@ const NAME = "all places commit, or none";
 export const atomicity: TransactionChecker = {
   name: NAME,
   source: "docs/guide/transactions.md; Gray 1978; Bernstein, Hadzilacos, Goodman, chapter 7 (AC1 to AC5)",
-  check(history, truth) {
-    const done = new Map<string, string[]>();
-    for (const { place, commits } of booksOf(history, truth)) {
+  check(history, reference) {
+    const applied = new Map<string, string[]>();
+    for (const { participant, commits } of commitsByParticipant(history, reference)) {
       for (const { name, writes } of commits) {
-        const all = done.get(name) ?? [];
-        for (const [account, { n }] of writes) all.push(`${account} of ${place} is ${n}`);
-        done.set(name, all);
+        const all = applied.get(name) ?? [];
+        for (const [account, { n }] of writes) all.push(`${account} of ${participant} is ${n}`);
+        applied.set(name, all);
       }
     }
     for (const transfer of history.transfers) {
-      const was = (done.get(transfer.name) ?? []).sort();
-      done.delete(transfer.name);
-      if (was.length === 0) continue;
-      const wanted = wantedOf(transfer);
-      if (was.length === wanted.length && was.every((one, at) => one === wanted[at])) continue;
-      const lines = [...wanted.map((one) => `was to write: ${one}`), ...was.map((one) => `has written: ${one}`)];
+      const actual = (applied.get(transfer.name) ?? []).sort();
+      applied.delete(transfer.name);
+      if (actual.length === 0) continue;
+      const expected = expectedWrites(transfer);
+      if (actual.length === expected.length && actual.every((one, at) => one === expected[at])) continue;
+      const lines = [...expected.map((one) => `was to write: ${one}`), ...actual.map((one) => `has written: ${one}`)];
       return violation(NAME, `${transferText(transfer)} was done in part, or more than once`, lines);
     }
-    const [made] = done;
-    if (made !== undefined) return violation(NAME, `${made[0]} was committed, and nobody had begun it`, made[1]);
+    const [unexpected] = applied;
+    if (unexpected !== undefined)
+      return violation(NAME, `${unexpected[0]} was committed, and nobody had begun it`, unexpected[1]);
     return null;
   },
 };
 
-function wantedOf({ writes }: Transfer): string[] {
-  return writes.map(({ place, account, balance }) => `${account} of ${place} is ${balance.n}`).sort();
+function expectedWrites({ writes }: Transfer): string[] {
+  return writes.map(({ participant, account, balance }) => `${account} of ${participant} is ${balance.n}`).sort();
 }

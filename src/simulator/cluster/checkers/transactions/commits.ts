@@ -1,8 +1,8 @@
 /** What each place has really done: the commits of transactions in it, in their order. */
-import type { Truth } from "../../history.ts";
+import type { ReferenceHistory } from "../../history.ts";
 import { ACCOUNTS, OTHER_STORE, STORE, type TransactionHistory } from "../../transactions/history.ts";
-import { ANNEX } from "../../transactions/prefixed-store.ts";
-import type { Balance, VaultEntry } from "../../transactions/sim-database-state.ts";
+import { STORE_PREFIX } from "../../transactions/prefixed-store.ts";
+import type { Balance, DatabaseEntry } from "../../transactions/sim-database-state.ts";
 
 /** One transaction's share in one place. */
 export interface Commit {
@@ -10,20 +10,23 @@ export interface Commit {
   readonly writes: ReadonlyMap<string, Balance>;
 }
 
-export interface Book {
-  readonly place: string;
+export interface ParticipantCommits {
+  readonly participant: string;
   readonly commits: readonly Commit[];
 }
 
-export function booksOf({ vaults }: TransactionHistory, truth: Truth): readonly Book[] {
+export function commitsByParticipant(
+  { databases }: TransactionHistory,
+  reference: ReferenceHistory,
+): readonly ParticipantCommits[] {
   return [
-    { place: STORE, commits: commitsOfStore(truth, ACCOUNTS) },
-    { place: OTHER_STORE, commits: commitsOfStore(truth, `${ANNEX}${ACCOUNTS}`) },
-    ...vaults.map(({ name, entries }) => ({ place: name, commits: commitsOfVault(entries) })),
+    { participant: STORE, commits: commitsOfStore(reference, ACCOUNTS) },
+    { participant: OTHER_STORE, commits: commitsOfStore(reference, `${STORE_PREFIX}${ACCOUNTS}`) },
+    ...databases.map(({ name, entries }) => ({ participant: name, commits: commitsOfDatabase(entries) })),
   ];
 }
 
-function commitsOfStore({ changes }: Truth, prefix: string): Commit[] {
+function commitsOfStore({ changes }: ReferenceHistory, prefix: string): Commit[] {
   const commits: Commit[] = [];
   for (const { events } of changes) {
     const written = events.filter(({ type, kv }) => type === "put" && kv.key.startsWith(prefix));
@@ -38,16 +41,16 @@ function commitsOfStore({ changes }: Truth, prefix: string): Commit[] {
   return commits;
 }
 
-function commitsOfVault(entries: readonly VaultEntry[]): Commit[] {
-  const promised = new Map<string, Commit>();
+function commitsOfDatabase(entries: readonly DatabaseEntry[]): Commit[] {
+  const prepared = new Map<string, Commit>();
   const commits: Commit[] = [];
   for (const entry of entries) {
     if (entry.is === "record") continue;
     const { name } = entry;
-    const share = "share" in entry ? { name, writes: new Map(entry.share.writes) } : promised.get(name);
+    const share = "share" in entry ? { name, writes: new Map(entry.share.writes) } : prepared.get(name);
     if (share === undefined) continue;
-    if (entry.is === "prepared") promised.set(name, share);
-    else promised.delete(name);
+    if (entry.is === "prepared") prepared.set(name, share);
+    else prepared.delete(name);
     if (entry.is === "committed" || entry.is === "committed alone") commits.push(share);
   }
   return commits.filter(({ writes }) => writes.size > 0);

@@ -1,17 +1,17 @@
 /** Transfers move, and make nothing: the balances of all places together are what they were in the beginning. */
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { violation } from "../describe.ts";
-import { booksOf } from "./commits.ts";
+import { commitsByParticipant } from "./commits.ts";
 
 const NAME = "the sum of all accounts stays";
 
 export const constantSum: TransactionChecker = {
   name: NAME,
   source: "Jepsen, bank test",
-  check(history, truth) {
-    const books = booksOf(history, truth);
+  check(history, reference) {
+    const participants = commitsByParticipant(history, reference);
     let sum = 0;
-    for (const { commits } of books) {
+    for (const { commits } of participants) {
       const balances = new Map(commits.flatMap(({ writes }) => [...writes]));
       for (const { n } of balances.values()) sum += n;
     }

@@ -1,7 +1,7 @@
 /** Transactions as a person reads of them. */
 import type { Transfer } from "../../transactions/history.ts";
 
-export function transferText({ name, program, told, began, ended }: Transfer): string {
+export function transferText({ name, program, reported, began, ended }: Transfer): string {
   const time = `from ${began.at.toFixed(1)} to ${ended === null ? "-" : ended.at.toFixed(1)} ms`;
-  return `${name} (${program}, ${time}, told: ${told})`;
+  return `${name} (${program}, ${time}, told: ${reported})`;
 }

@@ -2,16 +2,16 @@
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { atomicity } from "./atomicity.ts";
 import { constantSum } from "./constant-sum.ts";
-import { toldOutcomes } from "./reported-outcomes.ts";
-import { wholeSagas } from "./saga-atomicity.ts";
+import { reportedOutcomes } from "./reported-outcomes.ts";
+import { sagaAtomicity } from "./saga-atomicity.ts";
 import { sagaOrder } from "./saga-order.ts";
 import { serializability } from "./serializability.ts";
 
 export const transactionCheckers: readonly TransactionChecker[] = [
   atomicity,
-  toldOutcomes,
+  reportedOutcomes,
   constantSum,
   serializability,
-  wholeSagas,
+  sagaAtomicity,
   sagaOrder,
 ];

@@ -1,7 +1,7 @@
 /** What sagas are and have done, by the cluster's history: their records, and what the service did for them. */
 
 import { decodeRecord, SagaKeys, type SagaRecord } from "../../../../client/transactions/saga/record.ts";
-import type { Truth } from "../../history.ts";
+import type { ReferenceHistory } from "../../history.ts";
 import { SAGA_TYPE, type SagaStep, SERVED } from "../../transactions/saga-history.ts";
 
 /** The service did it at this revision; each time that it did. */
@@ -11,13 +11,13 @@ export interface SagaEffect {
   readonly revision: number;
 }
 
-export interface TrueSaga {
+export interface CommittedSaga {
   readonly record: SagaRecord;
   readonly effects: readonly SagaEffect[];
 }
 
 /** By their ids. */
-export function sagasIn({ changes }: Truth): ReadonlyMap<string, TrueSaga> {
+export function sagasIn({ changes }: ReferenceHistory): ReadonlyMap<string, CommittedSaga> {
   const keys = new SagaKeys(SAGA_TYPE);
   const found = new Map<string, { record: SagaRecord; readonly effects: SagaEffect[] }>();
   for (const { revision, events } of changes) {

@@ -12,12 +12,12 @@ const NAME = "steps and compensations in their order";
 export const sagaOrder: TransactionChecker = {
   name: NAME,
   source: "docs/guide/saga.md; Garcia-Molina and Salem 1987",
-  check({ sagas }, truth) {
-    const found = sagasIn(truth);
+  check({ sagas }, reference) {
+    const found = sagasIn(reference);
     for (const [id, { effects, record }] of found) {
       for (const [at, effect] of effects.entries()) {
-        const wasAnswered = record.steps[effect.step]?.run === "done";
-        const before = effects.slice(0, at).find((other) => isOutOfOrder(other, effect, wasAnswered));
+        const wasAcknowledged = record.steps[effect.step]?.run === "done";
+        const before = effects.slice(0, at).find((other) => isOutOfOrder(other, effect, wasAcknowledged));
         if (before === undefined) continue;
         return violation(NAME, `saga ${id}: ${textOf(before)}, and only then ${textOf(effect)}`);
       }
@@ -31,10 +31,10 @@ export const sagaOrder: TransactionChecker = {
   },
 };
 
-function isOutOfOrder(first: SagaEffect, second: SagaEffect, wasAnswered: boolean): boolean {
+function isOutOfOrder(first: SagaEffect, second: SagaEffect, wasAcknowledged: boolean): boolean {
   const stages = stageOf(first) - stageOf(second);
   // An unanswered request can arrive until its own compensation, so also after that of a parallel step.
-  if (!wasAnswered && stages === 0 && first.step !== second.step) return false;
+  if (!wasAcknowledged && stages === 0 && first.step !== second.step) return false;
   // Undoing begins when nothing goes forward any more.
   if (first.kind !== second.kind) return first.kind === "compensate";
   return first.kind === "run" ? stages > 0 : stages < 0;

@@ -6,14 +6,14 @@ import {
   type SagaRecord,
   type StepRecord,
 } from "../../../../client/transactions/saga/record.ts";
-import type { TrueChange, Truth } from "../../history.ts";
+import type { CommittedChange, ReferenceHistory } from "../../history.ts";
 import { SAGA_TYPE, type SagaCall, SERVED, type StartedSaga } from "../../transactions/saga-history.ts";
-import { wholeSagas } from "./saga-atomicity.ts";
+import { sagaAtomicity } from "./saga-atomicity.ts";
 import { sagaOrder } from "./saga-order.ts";
 
 /** A history of puts, one a revision. */
-function historyOf(puts: readonly (readonly [key: string, value: string])[]): Truth {
-  const changes = puts.map(([key, value], at): TrueChange => {
+function historyOf(puts: readonly (readonly [key: string, value: string])[]): ReferenceHistory {
+  const changes = puts.map(([key, value], at): CommittedChange => {
     const revision = at + 2;
     const kv = { key, value, lease: 0n, createRevision: revision, modRevision: revision, version: 1 };
     const committed = { at: revision, order: revision };
@@ -26,7 +26,7 @@ function saga(
   state: SagaRecord["state"],
   served: readonly string[],
   steps: Readonly<Record<string, StepRecord>> = {},
-): Truth {
+): ReferenceHistory {
   const record: SagaRecord = {
     state,
     shape: "",
@@ -40,51 +40,58 @@ function saga(
     audit: [],
   };
   const put = [new SagaKeys(SAGA_TYPE).of("1").record, encodeRecord(record)] as const;
-  return historyOf([put, ...served.map((what) => [`${SERVED}1/${what}`, "7"] as const)]);
+  return historyOf([put, ...served.map((effect) => [`${SERVED}1/${effect}`, "7"] as const)]);
 }
 
-function found(truth: Truth, told: StartedSaga["told"], calls: readonly Pick<SagaCall, "step" | "kind">[] = []) {
-  const started: StartedSaga = { id: "1", program: "p0.1", fate: "acknowledged", cancelled: false, told };
+function violatedProperties(
+  reference: ReferenceHistory,
+  reported: StartedSaga["reported"],
+  calls: readonly Pick<SagaCall, "step" | "kind">[] = [],
+) {
+  const started: StartedSaga = { id: "1", program: "p0.1", outcome: "acknowledged", cancelled: false, reported };
   const at = { at: 1, order: 1 };
   const sagas = { started: [started], calls: calls.map((call) => ({ ...call, id: "1", program: "p0.1", at })) };
-  const history = { transfers: [], vaults: [], sagas };
-  return [wholeSagas, sagaOrder].flatMap((checker) => checker.check(history, truth)?.property ?? []);
+  const history = { transfers: [], databases: [], sagas };
+  return [sagaAtomicity, sagaOrder].flatMap((checker) => checker.check(history, reference)?.property ?? []);
 }
 
 const ALL = ["hold/run", "pack/run", "pay/run", "send/run", "tell/run"];
-const WHOLE = "sagas are done whole, or undone whole";
+const ATOMICITY = "sagas are done whole, or undone whole";
 const ORDER = "steps and compensations in their order";
 
 test("a saga that is done, and one that was undone in reverse", () => {
-  assert.deepEqual(found(saga("done", ALL), "done"), []);
+  assert.deepEqual(violatedProperties(saga("done", ALL), "done"), []);
   const undone = ["hold/run", "pay/run", "pack/run", "pack/compensate", "pay/compensate", "hold/compensate"];
-  assert.deepEqual(found(saga("compensated", undone), "compensated"), []);
-  assert.deepEqual(found(saga("compensated", []), "nothing"), []);
+  assert.deepEqual(violatedProperties(saga("compensated", undone), "compensated"), []);
+  assert.deepEqual(violatedProperties(saga("compensated", []), "nothing"), []);
 });
 
 test("steps that are missing, done twice, or not undone; an end that was told otherwise", () => {
-  assert.deepEqual(found(saga("done", ALL.slice(1)), "done"), [WHOLE]);
-  assert.deepEqual(found(saga("done", [...ALL, "tell/run"]), "done"), [WHOLE]);
-  assert.deepEqual(found(saga("compensated", ["hold/run"]), "compensated"), [WHOLE]);
-  assert.deepEqual(found(saga("done", ALL), "compensated"), [WHOLE]);
-  assert.deepEqual(found(historyOf([]), "nothing"), [WHOLE]);
+  assert.deepEqual(violatedProperties(saga("done", ALL.slice(1)), "done"), [ATOMICITY]);
+  assert.deepEqual(violatedProperties(saga("done", [...ALL, "tell/run"]), "done"), [ATOMICITY]);
+  assert.deepEqual(violatedProperties(saga("compensated", ["hold/run"]), "compensated"), [ATOMICITY]);
+  assert.deepEqual(violatedProperties(saga("done", ALL), "compensated"), [ATOMICITY]);
+  assert.deepEqual(violatedProperties(historyOf([]), "nothing"), [ATOMICITY]);
 });
 
 test("compensations forwards, steps before their turn, and what was never done is undone", () => {
   const forwards = ["hold/run", "pay/run", "hold/compensate", "pay/compensate"];
-  assert.deepEqual(found(saga("compensated", forwards), "compensated"), [ORDER]);
-  assert.deepEqual(found(saga("done", ["pay/run", "hold/run", ...ALL.slice(1, 2), ...ALL.slice(3)]), "done"), [ORDER]);
+  assert.deepEqual(violatedProperties(saga("compensated", forwards), "compensated"), [ORDER]);
+  assert.deepEqual(
+    violatedProperties(saga("done", ["pay/run", "hold/run", ...ALL.slice(1, 2), ...ALL.slice(3)]), "done"),
+    [ORDER],
+  );
   const calls = [{ step: "hold", kind: "compensate" }] as const;
-  assert.deepEqual(found(saga("compensated", []), "compensated", calls), [ORDER]);
+  assert.deepEqual(violatedProperties(saga("compensated", []), "compensated", calls), [ORDER]);
   const refused = { hold: { run: "refused", attempts: 1 } } as const;
-  assert.deepEqual(found(saga("compensated", [], refused), "compensated", calls), [ORDER]);
+  assert.deepEqual(violatedProperties(saga("compensated", [], refused), "compensated", calls), [ORDER]);
   const failed = { hold: { run: "failed", attempts: 1 } } as const;
-  assert.deepEqual(found(saga("compensated", [], failed), "compensated", calls), []);
+  assert.deepEqual(violatedProperties(saga("compensated", [], failed), "compensated", calls), []);
 });
 
 test("only an unanswered step may arrive after the compensation of a parallel step", () => {
   const served = ["hold/run", "pack/run", "pack/compensate", "pay/run", "pay/compensate", "hold/compensate"];
-  assert.deepEqual(found(saga("compensated", served), "compensated"), []);
+  assert.deepEqual(violatedProperties(saga("compensated", served), "compensated"), []);
   const pay = { run: "done" } as StepRecord;
-  assert.deepEqual(found(saga("compensated", served, { pay }), "compensated"), [ORDER]);
+  assert.deepEqual(violatedProperties(saga("compensated", served, { pay }), "compensated"), [ORDER]);
 });

@@ -5,7 +5,7 @@
  */
 import type { TransactionChecker, Transfer } from "../../transactions/history.ts";
 import { violation } from "../describe.ts";
-import { type Book, booksOf } from "./commits.ts";
+import { commitsByParticipant, type ParticipantCommits } from "./commits.ts";
 import { transferText } from "./describe.ts";
 
 const NAME = "transactions are serializable";
@@ -13,88 +13,94 @@ const NAME = "transactions are serializable";
 /** Why the transaction `to` comes after another one. */
 interface Dependency {
   readonly to: string;
-  readonly why: string;
+  readonly reason: string;
 }
 
 export const serializability: TransactionChecker = {
   name: NAME,
   source: "docs/guide/transactions.md; Adya 1999, PL-3 (nothing uncommitted is read, no circle of direct dependencies)",
   check(history, truth) {
-    const books = booksOf(history, truth);
-    const written = new Set(books.flatMap(({ commits }) => commits.map(({ name }) => name)));
+    const commitLogs = commitsByParticipant(history, truth);
+    const written = new Set(commitLogs.flatMap(({ commits }) => commits.map(({ name }) => name)));
     const committed = new Map(
       history.transfers
-        .filter(({ name, told }) => told === "committed" || written.has(name))
+        .filter(({ name, reported }) => reported === "committed" || written.has(name))
         .map((transfer) => [transfer.name, transfer]),
     );
     for (const transfer of committed.values()) {
       const dirty = transfer.reads.find(({ by }) => by !== null && by !== transfer.name && !written.has(by));
       if (dirty === undefined) continue;
-      const { account, place, by } = dirty;
-      return violation(NAME, `${transferText(transfer)} read ${account} of ${place} from ${by}, which never committed`);
+      const { account, participant, by } = dirty;
+      return violation(
+        NAME,
+        `${transferText(transfer)} read ${account} of ${participant} from ${by}, which never committed`,
+      );
     }
-    const circle = circleIn(dependenciesOf(books, committed));
-    if (circle === null) return null;
-    const lines = circle.map(({ to, why }) => `${why}: then ${transferText(committed.get(to) as Transfer)}`);
+    const cycle = findCycle(dependenciesOf(commitLogs, committed));
+    if (cycle === null) return null;
+    const lines = cycle.map(({ to, reason }) => `${reason}: then ${transferText(committed.get(to) as Transfer)}`);
     return violation(NAME, "each of these comes after the one before, and the first after the last", lines);
   },
 };
 
-function dependenciesOf(books: readonly Book[], committed: ReadonlyMap<string, Transfer>): Map<string, Dependency[]> {
-  const found = new Map([...committed.keys()].map((name): [string, Dependency[]] => [name, []]));
-  const depends = (from: string | undefined, to: string | undefined, why: string): void => {
-    if (from !== undefined && to !== undefined && from !== to) found.get(from)?.push({ to, why });
+function dependenciesOf(
+  commitLogs: readonly ParticipantCommits[],
+  committed: ReadonlyMap<string, Transfer>,
+): Map<string, Dependency[]> {
+  const graph = new Map([...committed.keys()].map((name): [string, Dependency[]] => [name, []]));
+  const addEdge = (from: string | undefined, to: string | undefined, reason: string): void => {
+    if (from !== undefined && to !== undefined && from !== to) graph.get(from)?.push({ to, reason });
   };
   /** Of each account, who wrote it after whom; "": in the beginning. */
   const next = new Map<string, Map<string, string>>();
-  for (const { place, commits } of books) {
+  for (const { participant, commits } of commitLogs) {
     const last = new Map<string, string>();
     for (const { name, writes } of commits) {
       for (const account of writes.keys()) {
-        const where = `${account} of ${place}`;
+        const where = `${account} of ${participant}`;
         const before = last.get(account) ?? "";
         last.set(account, name);
         next.set(where, (next.get(where) ?? new Map<string, string>()).set(before, name));
-        depends(before, name, `it has written over ${where}`);
+        addEdge(before, name, `it has written over ${where}`);
       }
     }
   }
   for (const { name, reads } of committed.values()) {
-    for (const { place, account, by } of reads) {
-      const where = `${account} of ${place}`;
+    for (const { participant, account, by } of reads) {
+      const where = `${account} of ${participant}`;
       // What it had written itself.
       if (by === name) continue;
-      if (by !== null) depends(by, name, `it has read ${where}`);
-      depends(name, next.get(where)?.get(by ?? ""), `it has written over what was read of ${where}`);
+      if (by !== null) addEdge(by, name, `it has read ${where}`);
+      addEdge(name, next.get(where)?.get(by ?? ""), `it has written over what was read of ${where}`);
     }
   }
-  return found;
+  return graph;
 }
 
 /** Null: there is none. */
-function circleIn(dependencies: ReadonlyMap<string, readonly Dependency[]>): readonly Dependency[] | null {
-  const over = new Set<string>();
+function findCycle(dependencies: ReadonlyMap<string, readonly Dependency[]>): readonly Dependency[] | null {
+  const finished = new Set<string>();
   for (const first of dependencies.keys()) {
     // Depth first, with the way that led here.
-    const way: { readonly came: Dependency; at: number }[] = [];
-    const onWay = new Map<string, number>();
-    const enter = (came: Dependency): void => {
-      onWay.set(came.to, way.length);
-      way.push({ came, at: 0 });
+    const path: { readonly edge: Dependency; at: number }[] = [];
+    const pathIndex = new Map<string, number>();
+    const enter = (edge: Dependency): void => {
+      pathIndex.set(edge.to, path.length);
+      path.push({ edge, at: 0 });
     };
-    if (!over.has(first)) enter({ to: first, why: "" });
-    for (let here = way.at(-1); here !== undefined; here = way.at(-1)) {
-      const { to } = here.came;
-      const dependency = dependencies.get(to)?.[here.at++];
+    if (!finished.has(first)) enter({ to: first, reason: "" });
+    for (let top = path.at(-1); top !== undefined; top = path.at(-1)) {
+      const { to } = top.edge;
+      const dependency = dependencies.get(to)?.[top.at++];
       if (dependency === undefined) {
-        over.add(to);
-        onWay.delete(to);
-        way.pop();
+        finished.add(to);
+        pathIndex.delete(to);
+        path.pop();
         continue;
       }
-      const before = onWay.get(dependency.to);
-      if (before !== undefined) return [...way.slice(before + 1).map(({ came }) => came), dependency];
-      if (!over.has(dependency.to)) enter(dependency);
+      const before = pathIndex.get(dependency.to);
+      if (before !== undefined) return [...path.slice(before + 1).map(({ edge }) => edge), dependency];
+      if (!finished.has(dependency.to)) enter(dependency);
     }
   }
   return null;

@@ -5,11 +5,11 @@
  */
 
 import { tokenOf } from "../../../../client/work/queue/layout.ts";
-import { livesUnder } from "../../recipes/key-lifetimes.ts";
+import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { WorkChecker } from "../../work/history.ts";
 import { violation } from "../describe.ts";
-import { grouped } from "../recipes/describe.ts";
-import { givenText } from "./describe.ts";
+import { groupBy } from "../recipes/describe.ts";
+import { deliveryText } from "./describe.ts";
 
 const NAME = "attempts are counted";
 const DEAD = /^queue\/[^/]+\/\/x\//;
@@ -17,27 +17,27 @@ const DEAD = /^queue\/[^/]+\/\/x\//;
 export const attempts: WorkChecker = {
   name: NAME,
   source: "client/work/queue/claimer.ts; Amazon SQS, maxReceiveCount",
-  check({ given, attempts: most }, truth) {
-    const deaths = grouped(
-      livesUnder(truth, "queue/").filter(({ key }) => DEAD.test(key)),
+  check({ deliveries: given, attempts: maxAttempts }, truth) {
+    const deadLetters = groupBy(
+      lifetimesUnder(truth, "queue/").filter(({ key }) => DEAD.test(key)),
       ({ key }) => tokenOf(key),
     );
-    for (const [token, ofMessage] of grouped(given, (one) => one.token)) {
-      const inOrder = [...ofMessage].sort((a, b) => a.fence - b.fence || a.index - b.index);
-      for (const [at, one] of inOrder.entries()) {
-        if (one.attempt > most)
-          return violation(NAME, `${givenText(one)} is one too many: it may be begun ${most} times`);
+    for (const [token, deliveries] of groupBy(given, (delivery) => delivery.token)) {
+      const inOrder = [...deliveries].sort((a, b) => a.fence - b.fence || a.index - b.index);
+      for (const [at, delivery] of inOrder.entries()) {
+        if (delivery.attempt > maxAttempts)
+          return violation(NAME, `${deliveryText(delivery)} is one too many: it may be begun ${maxAttempts} times`);
         const before = inOrder[at - 1];
         if (before === undefined) continue;
-        if (one.fence === before.fence) {
-          return violation(NAME, `${givenText(one)} has no greater fence than ${givenText(before)}`);
+        if (delivery.fence === before.fence) {
+          return violation(NAME, `${deliveryText(delivery)} has no greater fence than ${deliveryText(before)}`);
         }
-        if (one.attempt > before.attempt) continue;
-        const wasDead = deaths
+        if (delivery.attempt > before.attempt) continue;
+        const wasDead = deadLetters
           .get(token)
-          ?.some(({ created: { moment } }) => moment.order > before.at.order && moment.order < one.at.order);
+          ?.some(({ created: { moment } }) => moment.order > before.at.order && moment.order < delivery.at.order);
         if (wasDead !== true)
-          return violation(NAME, `${givenText(one)} has no greater number than ${givenText(before)}`);
+          return violation(NAME, `${deliveryText(delivery)} has no greater number than ${deliveryText(before)}`);
       }
     }
     return null;

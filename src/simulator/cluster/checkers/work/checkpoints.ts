@@ -2,12 +2,12 @@
  * Checkpoints never go back: those of a task say more and more, each is written by who has the task, and an attempt is given
  * the last one. The same for what is written under the guard of a task.
  */
-import type { Truth, Violation } from "../../history.ts";
+import type { ReferenceHistory, Violation } from "../../history.ts";
 import { GUARDED_PREFIX, type TaskRun, type WorkChecker, type WorkHistory } from "../../work/history.ts";
 import { violation } from "../describe.ts";
 import { runText } from "./describe.ts";
 import { Claims, type Put, putsUnder } from "./library-writes.ts";
-import { type TaskStory, taskStories } from "./task-records.ts";
+import { type TaskHistory, taskHistories } from "./task-records.ts";
 
 const NAME = "checkpoints never go back";
 const CHECKPOINT = /^task\/([^/]+)\/\/h\/(.*)$/;
@@ -22,12 +22,12 @@ export const checkpoints: WorkChecker = {
   name: NAME,
   source: "client/work/tasks/attempt.ts; Temporal, activity heartbeats",
   check(history, truth) {
-    const kept = checkpointsIn(truth);
-    return checkSteps(kept) ?? checkHolders(history, truth, kept) ?? checkGiven(history, kept);
+    const stored = checkpointsIn(truth);
+    return checkSteps(stored) ?? checkHolders(history, truth, stored) ?? checkResumption(history, stored);
   },
 };
 
-function checkpointsIn(truth: Truth): Checkpoint[] {
+function checkpointsIn(truth: ReferenceHistory): Checkpoint[] {
   return putsUnder(truth, "task/").flatMap((put) => {
     const [, type = "", part = ""] = CHECKPOINT.exec(put.key) ?? [];
     if (type === "") return [];
@@ -36,24 +36,24 @@ function checkpointsIn(truth: Truth): Checkpoint[] {
   });
 }
 
-function checkSteps(kept: readonly Checkpoint[]): Violation | null {
+function checkSteps(stored: readonly Checkpoint[]): Violation | null {
   const last = new Map<string, Checkpoint>();
-  for (const one of kept) {
-    const before = last.get(one.name);
-    if (before !== undefined && one.step <= before.step) {
+  for (const checkpoint of stored) {
+    const before = last.get(checkpoint.name);
+    if (before !== undefined && checkpoint.step <= before.step) {
       const earlier = `${before.step} of run ${before.run} at ${before.revision}`;
       return violation(
         NAME,
-        `${one.name} has checkpoint ${one.step} of run ${one.run} at ${one.revision}, after ${earlier}`,
+        `${checkpoint.name} has checkpoint ${checkpoint.step} of run ${checkpoint.run} at ${checkpoint.revision}, after ${earlier}`,
       );
     }
-    last.set(one.name, one);
+    last.set(checkpoint.name, checkpoint);
   }
   return null;
 }
 
-function checkHolders({ runs }: WorkHistory, truth: Truth, kept: readonly Checkpoint[]): Violation | null {
-  const stories = taskStories(truth);
+function checkHolders({ runs }: WorkHistory, truth: ReferenceHistory, stored: readonly Checkpoint[]): Violation | null {
+  const histories = taskHistories(truth);
   const claims = new Map(
     [...new Set(runs.map(({ type }) => type))].map((type) => [type, new Claims(truth, `task/${type}//`)]),
   );
@@ -61,36 +61,39 @@ function checkHolders({ runs }: WorkHistory, truth: Truth, kept: readonly Checkp
     runs.some(({ type }) => key.startsWith(`${GUARDED_PREFIX}${type}/`)),
   );
   for (const { key, revision, run: index } of [
-    ...kept,
+    ...stored,
     ...guarded.map((put) => ({ ...put, run: Number(put.value) })),
   ]) {
     const run = runs[index];
     if (run === undefined) return violation(NAME, `${key} was written at ${revision} by nobody`);
-    const fault =
-      claims.get(run.type)?.faultOf({ token: tokenOf(stories, run), key: null, fence: run.fence }, revision) ?? null;
-    if (fault !== null) return violation(NAME, `${key} was written at ${revision} by ${runText(run)}: ${fault}`);
+    const problem =
+      claims.get(run.type)?.checkWrite({ token: messageIdOf(histories, run), key: null, fence: run.fence }, revision) ??
+      null;
+    if (problem !== null) return violation(NAME, `${key} was written at ${revision} by ${runText(run)}: ${problem}`);
   }
   return null;
 }
 
-function tokenOf(stories: ReadonlyMap<string, TaskStory>, { type, id }: TaskRun): string {
-  return stories.get(`${type} ${id}`)?.records[0]?.token ?? "";
+function messageIdOf(histories: ReadonlyMap<string, TaskHistory>, { type, id }: TaskRun): string {
+  return histories.get(`${type} ${id}`)?.records[0]?.token ?? "";
 }
 
-function checkGiven({ runs }: WorkHistory, kept: readonly Checkpoint[]): Violation | null {
+function checkResumption({ runs }: WorkHistory, stored: readonly Checkpoint[]): Violation | null {
   for (const run of runs) {
     const earlier = runs.filter(({ type, id, index }) => type === run.type && id === run.id && index < run.index);
     const known = earlier
       .flatMap((other) => other.checkpoints)
-      .filter(({ fate, returned }) => fate === "acknowledged" && returned !== null && returned.order < run.began.order);
-    const least = Math.max(0, ...known.map(({ step }) => step));
-    if (run.from < least)
-      return violation(NAME, `${runText(run)} began from checkpoint ${run.from}, and ${least} was kept before`);
-    const wasKept = kept.some(
+      .filter(
+        ({ outcome, returned }) => outcome === "acknowledged" && returned !== null && returned.order < run.began.order,
+      );
+    const latest = Math.max(0, ...known.map(({ step }) => step));
+    if (run.from < latest)
+      return violation(NAME, `${runText(run)} began from checkpoint ${run.from}, and ${latest} was kept before`);
+    const wasStored = stored.some(
       ({ name, step, moment }) =>
         name === `${run.type} ${run.id}` && step === run.from && moment.order < run.began.order,
     );
-    if (run.from > 0 && !wasKept)
+    if (run.from > 0 && !wasStored)
       return violation(NAME, `${runText(run)} began from checkpoint ${run.from}, which nobody kept`);
   }
   return null;

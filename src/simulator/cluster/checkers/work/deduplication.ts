@@ -4,31 +4,32 @@
  */
 import type { WorkChecker } from "../../work/history.ts";
 import { violation } from "../describe.ts";
-import { grouped } from "../recipes/describe.ts";
-import { givenText, sendText } from "./describe.ts";
+import { groupBy } from "../recipes/describe.ts";
+import { deliveryText, sendText } from "./describe.ts";
 
 const NAME = "one message of an id";
 
 export const deduplication: WorkChecker = {
   name: NAME,
   source: "client/work/queue/sender.ts; Amazon SQS, deduplication ids",
-  check({ sends, given }) {
+  check({ sends, deliveries: given }) {
     const withId = sends.filter(({ id }) => id !== null);
-    for (const ofId of grouped(withId, ({ queue, id }) => `${queue} ${id}`).values()) {
-      const told = ofId.filter(({ fate }) => fate === "acknowledged");
-      const [first, second] = told.filter(({ isDuplicate }) => !isDuplicate);
+    for (const ofId of groupBy(withId, ({ queue, id }) => `${queue} ${id}`).values()) {
+      const acknowledged = ofId.filter(({ outcome }) => outcome === "acknowledged");
+      const [first, second] = acknowledged.filter(({ isDuplicate }) => !isDuplicate);
       if (first !== undefined && second !== undefined) {
         return violation(NAME, `${sendText(first)} and ${sendText(second)} were both told that theirs is the first`);
       }
-      const other = told.find(({ token }) => token !== told[0]?.token);
+      const other = acknowledged.find(({ token }) => token !== acknowledged[0]?.token);
       if (other !== undefined) {
-        return violation(NAME, `${sendText(other)} was told ${other.token}, another ${told[0]?.token}`);
+        return violation(NAME, `${sendText(other)} was told ${other.token}, another ${acknowledged[0]?.token}`);
       }
       const numbers = new Set(ofId.map(({ number }) => number));
       const deliveries = given.filter(({ number }) => numbers.has(number));
-      const [one] = deliveries;
-      const stranger = deliveries.find(({ token }) => token !== (first?.token ?? one?.token));
-      if (stranger !== undefined) return violation(NAME, `${givenText(stranger)} is not the only message of its id`);
+      const [firstDelivery] = deliveries;
+      const duplicate = deliveries.find(({ token }) => token !== (first?.token ?? firstDelivery?.token));
+      if (duplicate !== undefined)
+        return violation(NAME, `${deliveryText(duplicate)} is not the only message of its id`);
     }
     return null;
   },

@@ -1,12 +1,12 @@
 /** Messages and tasks, in words. */
-import type { Given, Send, TaskRun } from "../../work/history.ts";
+import type { DeliveryRecord, Send, TaskRun } from "../../work/history.ts";
 
-export function sendText({ queue, number, program, key, id, fate }: Send): string {
+export function sendText({ queue, number, program, key, id, outcome }: Send): string {
   const names = [key === null ? "" : ` of the key ${key}`, id === null ? "" : ` with the id ${id}`].join("");
-  return `message ${number}${names}, sent to ${queue} by ${program} (${fate}),`;
+  return `message ${number}${names}, sent to ${queue} by ${program} (${outcome}),`;
 }
 
-export function givenText({ queue, number, program, attempt, fence, at, index }: Given): string {
+export function deliveryText({ queue, number, program, attempt, fence, at, index }: DeliveryRecord): string {
   return `delivery ${index} (message ${number} of ${queue} to ${program}, attempt ${attempt}, fence ${fence}, ${at.at.toFixed(3)} ms)`;
 }
 

@@ -5,15 +5,15 @@
  */
 import type { Violation } from "../../history.ts";
 import {
+  type DeliveryRecord,
   DONE_PREFIX,
-  type Given,
   GUARDED_PREFIX,
   REJECTED_PREFIX,
   type WorkChecker,
   type WorkHistory,
 } from "../../work/history.ts";
 import { violation } from "../describe.ts";
-import { givenText } from "./describe.ts";
+import { deliveryText } from "./describe.ts";
 import { Claims, type Put, putsUnder } from "./library-writes.ts";
 
 const NAME = "only holders acknowledge";
@@ -24,50 +24,56 @@ export const holders: WorkChecker = {
   check(history, truth) {
     const done = putsUnder(truth, DONE_PREFIX);
     const rejected = putsUnder(truth, REJECTED_PREFIX);
-    const queues = new Set(history.given.map(({ queue }) => queue));
+    const queues = new Set(history.deliveries.map(({ queue }) => queue));
     for (const queue of queues) {
       const claims = new Claims(truth, `queue/${queue}//`);
       const guarded = putsUnder(truth, `${GUARDED_PREFIX}${queue}/`);
       for (const put of [...done, ...rejected, ...guarded]) {
-        const given = history.given[Number(put.value)];
-        if (given?.queue !== queue) continue;
-        const fault = claims.faultOf(given, put.revision);
-        if (fault !== null)
-          return violation(NAME, `${put.key} was written at ${put.revision} by ${givenText(given)}: ${fault}`);
+        const delivery = history.deliveries[Number(put.value)];
+        if (delivery?.queue !== queue) continue;
+        const problem = claims.checkWrite(delivery, put.revision);
+        if (problem !== null)
+          return violation(NAME, `${put.key} was written at ${put.revision} by ${deliveryText(delivery)}: ${problem}`);
       }
     }
-    return checkOnce(history, done) ?? checkFates(history, "ack", done) ?? checkFates(history, "reject", rejected);
+    return (
+      checkOnce(history, done) ?? checkOutcomes(history, "ack", done) ?? checkOutcomes(history, "reject", rejected)
+    );
   },
 };
 
-function checkOnce({ given }: WorkHistory, done: readonly Put[]): Violation | null {
-  const by = new Map<string, Given>();
+function checkOnce({ deliveries }: WorkHistory, done: readonly Put[]): Violation | null {
+  const acknowledgedBy = new Map<string, DeliveryRecord>();
   for (const { value, revision } of done) {
-    const one = given[Number(value)];
-    if (one === undefined) continue;
-    const other = by.get(one.token);
+    const delivery = deliveries[Number(value)];
+    if (delivery === undefined) continue;
+    const other = acknowledgedBy.get(delivery.token);
     if (other !== undefined) {
-      return violation(NAME, `${givenText(one)} was acknowledged at ${revision}, after ${givenText(other)}`);
+      return violation(NAME, `${deliveryText(delivery)} was acknowledged at ${revision}, after ${deliveryText(other)}`);
     }
-    by.set(one.token, one);
+    acknowledgedBy.set(delivery.token, delivery);
   }
   return null;
 }
 
-function checkFates({ given }: WorkHistory, how: Given["how"], puts: readonly Put[]): Violation | null {
+function checkOutcomes(
+  { deliveries }: WorkHistory,
+  action: DeliveryRecord["action"],
+  puts: readonly Put[],
+): Violation | null {
   const written = new Map(puts.map((put) => [Number(put.value), put]));
-  for (const one of given) {
-    if (one.how !== how) continue;
-    const put = written.get(one.index);
-    if (one.fate === "refused" && put !== undefined) {
+  for (const delivery of deliveries) {
+    if (delivery.action !== action) continue;
+    const put = written.get(delivery.index);
+    if (delivery.outcome === "refused" && put !== undefined) {
       return violation(
         NAME,
-        `${givenText(one)} was told that its ${how} is refused, and it was made at ${put.revision}`,
+        `${deliveryText(delivery)} was told that its ${action} is refused, and it was made at ${put.revision}`,
       );
     }
-    if (one.fate !== "acknowledged") continue;
-    if (put === undefined || (one.settled !== null && put.moment.order > one.settled.order)) {
-      return violation(NAME, `${givenText(one)} was told that its ${how} is made, and it was not`);
+    if (delivery.outcome !== "acknowledged") continue;
+    if (put === undefined || (delivery.settled !== null && put.moment.order > delivery.settled.order)) {
+      return violation(NAME, `${deliveryText(delivery)} was told that its ${action} is made, and it was not`);
     }
   }
   return null;

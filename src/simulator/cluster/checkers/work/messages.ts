@@ -5,38 +5,38 @@
  */
 
 import { tokenOf } from "../../../../client/work/queue/layout.ts";
-import type { Truth, Violation } from "../../history.ts";
+import type { ReferenceHistory, Violation } from "../../history.ts";
 import { DONE_PREFIX, type WorkChecker, type WorkHistory } from "../../work/history.ts";
 import { violation } from "../describe.ts";
-import { givenText, sendText } from "./describe.ts";
+import { deliveryText, sendText } from "./describe.ts";
 
 const NAME = "no message is lost";
-const PLACE = /^queue\/([^/]+)\/\/[mkdx]\//;
+const MESSAGE_KEY = /^queue\/([^/]+)\/\/[mkdx]\//;
 
 export const messages: WorkChecker = {
   name: NAME,
   source: "client/work/queue/queue.ts; docs/internals/work.md",
   check(history, truth) {
-    const places = new Places();
-    return places.follow(history, truth) ?? checkSends(history, places) ?? checkGiven(history);
+    const locations = new MessageLocations();
+    return locations.replay(history, truth) ?? checkSends(history, locations) ?? checkDeliveries(history);
   },
 };
 
-class Places {
+class MessageLocations {
   /** The revision's moment at which a message was there first, by its name. */
-  readonly first = new Map<string, number>();
+  readonly firstStored = new Map<string, number>();
   readonly #keys = new Map<string, Set<string>>();
 
-  follow({ given }: WorkHistory, { changes }: Truth): Violation | null {
+  replay({ deliveries }: WorkHistory, { changes }: ReferenceHistory): Violation | null {
     for (const { revision, events, committed } of changes) {
       const touched = new Set<string>();
       const done = new Set<string>();
       for (const { type, kv } of events) {
-        if (type === "put" && kv.key.startsWith(DONE_PREFIX)) done.add(given[Number(kv.value)]?.token ?? "");
-        if (!PLACE.test(kv.key)) continue;
+        if (type === "put" && kv.key.startsWith(DONE_PREFIX)) done.add(deliveries[Number(kv.value)]?.token ?? "");
+        if (!MESSAGE_KEY.test(kv.key)) continue;
         const token = tokenOf(kv.key);
         touched.add(token);
-        if (!this.first.has(token)) this.first.set(token, committed.order);
+        if (!this.firstStored.has(token)) this.firstStored.set(token, committed.order);
         const keys = this.#keys.get(token) ?? new Set();
         this.#keys.set(token, keys);
         if (type === "put") keys.add(kv.key);
@@ -54,31 +54,31 @@ class Places {
   }
 }
 
-function checkSends({ sends }: WorkHistory, { first }: Places): Violation | null {
+function checkSends({ sends }: WorkHistory, { firstStored }: MessageLocations): Violation | null {
   for (const send of sends) {
-    const { fate, token, returned } = send;
-    if (fate !== "acknowledged" || returned === null) continue;
-    const there = first.get(token ?? "");
-    if (there !== undefined && there < returned.order) continue;
+    const { outcome, token, returned } = send;
+    if (outcome !== "acknowledged" || returned === null) continue;
+    const storedAt = firstStored.get(token ?? "");
+    if (storedAt !== undefined && storedAt < returned.order) continue;
     return violation(NAME, `${sendText(send)} was acknowledged as ${token}, and was nowhere then`);
   }
   return null;
 }
 
-function checkGiven({ given, sends }: WorkHistory): Violation | null {
+function checkDeliveries({ deliveries, sends }: WorkHistory): Violation | null {
   const numbers = new Map<string, number>();
-  for (const one of given) {
-    const { queue, number, token } = one;
+  for (const delivery of deliveries) {
+    const { queue, number, token } = delivery;
     const send = sends[number];
-    if (send === undefined || send.queue !== queue || send.key !== one.key) {
-      return violation(NAME, `${givenText(one)} is not what anybody sent there`);
+    if (send === undefined || send.queue !== queue || send.key !== delivery.key) {
+      return violation(NAME, `${deliveryText(delivery)} is not what anybody sent there`);
     }
-    if (send.fate === "refused") return violation(NAME, `${givenText(one)} is of a send that was refused`);
+    if (send.outcome === "refused") return violation(NAME, `${deliveryText(delivery)} is of a send that was refused`);
     if (send.token !== null && !send.isDuplicate && send.token !== token) {
-      return violation(NAME, `${givenText(one)} is ${token}, and ${sendText(send)} was told ${send.token}`);
+      return violation(NAME, `${deliveryText(delivery)} is ${token}, and ${sendText(send)} was told ${send.token}`);
     }
     const known = numbers.get(token) ?? number;
-    if (known !== number) return violation(NAME, `${givenText(one)} has the name of message ${known}`);
+    if (known !== number) return violation(NAME, `${deliveryText(delivery)} has the name of message ${known}`);
     numbers.set(token, number);
   }
   return null;

@@ -3,8 +3,8 @@
  * is gone: the same as of locks.
  */
 import type { WorkChecker } from "../../work/history.ts";
-import { toldTooLate } from "../recipes/abort-before-handover.ts";
-import { overlap } from "../recipes/exclusion.ts";
+import { findLateAbort } from "../recipes/abort-before-handover.ts";
+import { findOverlap } from "../recipes/exclusion.ts";
 
 const NAME = "one consumer at a time";
 
@@ -14,6 +14,6 @@ export const oneHolder: WorkChecker = {
   check({ holdings }, truth) {
     // The claim of a line outlives what is given out of it.
     const claims = holdings.filter(({ resource }) => resource.startsWith("message "));
-    return overlap(NAME, holdings) ?? toldTooLate(NAME, claims, truth);
+    return findOverlap(NAME, holdings) ?? findLateAbort(NAME, claims, truth);
   },
 };

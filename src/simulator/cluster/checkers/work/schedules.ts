@@ -5,7 +5,7 @@
 import type { WorkChecker } from "../../work/history.ts";
 import { EVERY, TICK } from "../../work/schedule-operations.ts";
 import { violation } from "../describe.ts";
-import { taskStories } from "./task-records.ts";
+import { taskHistories } from "./task-records.ts";
 
 const NAME = "each time fires once";
 
@@ -13,12 +13,12 @@ export const schedules: WorkChecker = {
   name: NAME,
   source: "client/work/schedules/schedules.ts; Kubernetes CronJob limitations",
   check({ schedules: puts }, truth) {
-    const times = [...taskStories(truth).values()]
+    const times = [...taskHistories(truth).values()]
       .filter(({ type, id }) => type === TICK && id.startsWith(`${EVERY}@`))
       .map(({ id }) => Number(id.slice(EVERY.length + 1)))
       .sort((a, b) => a - b);
     // One whose outcome is unknown may have begun it anew at any time.
-    if (puts.length === 0 || puts.some(({ fate }) => fate === "unknown" || fate === "under way")) return null;
+    if (puts.length === 0 || puts.some(({ outcome }) => outcome === "unknown" || outcome === "under way")) return null;
     const first = Math.max(...puts.map((put) => put.first ?? 0));
     const [{ everyMs }] = puts as [(typeof puts)[number]];
     const fired = times.filter((time) => time >= first);

@@ -1,9 +1,9 @@
 /** What the one history says of tasks: their records from the submit to the end. */
-import type { Truth } from "../../history.ts";
+import type { ReferenceHistory } from "../../history.ts";
 import { type Put, putsUnder } from "./library-writes.ts";
 
 /** A task's record, each time that it was put. */
-export interface TaskStory {
+export interface TaskHistory {
   readonly type: string;
   readonly id: string;
   readonly records: readonly RecordPut[];
@@ -20,8 +20,8 @@ export interface RecordPut extends Put {
 const RECORD = /^task\/([^/]+)\/\/t\/(.*)$/;
 
 /** By `<type> <id>`. */
-export function taskStories(truth: Truth): ReadonlyMap<string, TaskStory> {
-  const stories = new Map<string, TaskStory & { readonly records: RecordPut[] }>();
+export function taskHistories(truth: ReferenceHistory): ReadonlyMap<string, TaskHistory> {
+  const histories = new Map<string, TaskHistory & { readonly records: RecordPut[] }>();
   for (const put of putsUnder(truth, "task/")) {
     const [, type = "", part = ""] = RECORD.exec(put.key) ?? [];
     if (type === "") continue;
@@ -35,11 +35,11 @@ export function taskStories(truth: Truth): ReadonlyMap<string, TaskStory> {
       readonly token?: string;
       readonly result?: { readonly run?: number };
     };
-    const story = stories.get(`${type} ${id}`) ?? { type, id, records: [] };
-    stories.set(`${type} ${id}`, story);
+    const taskHistory = histories.get(`${type} ${id}`) ?? { type, id, records: [] };
+    histories.set(`${type} ${id}`, taskHistory);
     // Put off: it is the same task, whose message is elsewhere.
-    if (state === "open" && token !== "" && story.records.at(-1)?.token === token) continue;
-    story.records.push({ ...put, state, token, run: result?.run ?? null });
+    if (state === "open" && token !== "" && taskHistory.records.at(-1)?.token === token) continue;
+    taskHistory.records.push({ ...put, state, token, run: result?.run ?? null });
   }
-  return stories;
+  return histories;
 }

@@ -2,8 +2,8 @@
 
 import { TOKEN_LENGTH } from "../../../../../client/kv/ordered-ids.ts";
 import type { KeyValue, WatchEvent } from "../../../../../shared/wire/kv.ts";
-import type { Moment, TrueChange, Truth } from "../../../history.ts";
-import type { Given, Send, TaskRun, WorkHistory } from "../../../work/history.ts";
+import type { CommittedChange, EventTime, ReferenceHistory } from "../../../history.ts";
+import type { DeliveryRecord, Send, TaskRun, WorkHistory } from "../../../work/history.ts";
 
 /** A key and its value; null: it is deleted. */
 export type Write = readonly [key: string, value: string | null];
@@ -11,13 +11,13 @@ export type Write = readonly [key: string, value: string | null];
 /** The queue of all stories, without lanes that matter. */
 const QUEUE = "queue/mail//";
 
-export class WorkStory {
-  readonly changes: TrueChange[] = [];
+export class WorkHistoryBuilder {
+  readonly changes: CommittedChange[] = [];
   readonly history: { -readonly [K in keyof WorkHistory]: WorkHistory[K] extends readonly (infer T)[] ? T[] : number } =
     {
       holdings: [],
       sends: [],
-      given: [],
+      deliveries: [],
       submissions: [],
       runs: [],
       ends: [],
@@ -27,31 +27,31 @@ export class WorkStory {
     };
   #now = 0;
 
-  get truth(): Truth {
+  get truth(): ReferenceHistory {
     return { changes: this.changes, leases: [], compactions: [] };
   }
 
-  moment(): Moment {
+  moment(): EventTime {
     this.#now += 1;
     return { at: this.#now, order: this.#now };
   }
 
   /** The name of a message. */
-  static token(number: number): string {
+  static messageId(number: number): string {
     return `${number}`.padStart(TOKEN_LENGTH, "0");
   }
 
-  static message(number: number): string {
-    return `${QUEUE}m/00/5/${WorkStory.token(number)}`;
+  static messageKey(number: number): string {
+    return `${QUEUE}m/00/5/${WorkHistoryBuilder.messageId(number)}`;
   }
 
-  static claim(number: number): string {
-    return `${QUEUE}c/00/${WorkStory.token(number)}`;
+  static claimKey(number: number): string {
+    return `${QUEUE}c/00/${WorkHistoryBuilder.messageId(number)}`;
   }
 
   /** Place of a message in the line of a key. */
-  static inLine(key: string, number: number): string {
-    return `${QUEUE}k/00/${key}/${WorkStory.token(number)}.${WorkStory.token(number)}`;
+  static groupKey(key: string, number: number): string {
+    return `${QUEUE}k/00/${key}/${WorkHistoryBuilder.messageId(number)}.${WorkHistoryBuilder.messageId(number)}`;
   }
 
   /** One transaction. Returns its revision. */
@@ -73,16 +73,19 @@ export class WorkStory {
   }
 
   /** A send that is acknowledged, whose message is there. */
-  sent(given: Partial<Send> = {}): Send {
+  send(overrides: Partial<Send> = {}): Send {
     const number = this.history.sends.length;
     const invoked = this.moment();
-    const key = given.key ?? null;
-    this.commit([key === null ? WorkStory.message(number) : WorkStory.inLine(key, number), `{}\n${number}`]);
-    return this.told({ invoked, token: WorkStory.token(number), ...given });
+    const key = overrides.key ?? null;
+    this.commit([
+      key === null ? WorkHistoryBuilder.messageKey(number) : WorkHistoryBuilder.groupKey(key, number),
+      `{}\n${number}`,
+    ]);
+    return this.recordSend({ invoked, token: WorkHistoryBuilder.messageId(number), ...overrides });
   }
 
   /** What a sender was told, whatever there is. */
-  told(given: Partial<Send>): Send {
+  recordSend(overrides: Partial<Send>): Send {
     const send: Send = {
       queue: "mail",
       number: this.history.sends.length,
@@ -92,24 +95,24 @@ export class WorkStory {
       isDelayed: false,
       invoked: this.moment(),
       returned: this.moment(),
-      fate: "acknowledged",
+      outcome: "acknowledged",
       token: null,
       isDuplicate: false,
-      ...given,
+      ...overrides,
     };
     this.history.sends.push(send);
     return send;
   }
 
   /** A message is claimed, or was with this fence, and delivered. */
-  given({ number, key }: Send, given: Partial<Given> = {}): Given {
-    const claim = key === null ? WorkStory.claim(number) : `${QUEUE}c/00/@${key}`;
-    const fence = given.fence ?? this.commit([claim, "p1.1"]);
-    const one: Given = {
+  deliver({ number, key }: Send, overrides: Partial<DeliveryRecord> = {}): DeliveryRecord {
+    const claim = key === null ? WorkHistoryBuilder.claimKey(number) : `${QUEUE}c/00/@${key}`;
+    const fence = overrides.fence ?? this.commit([claim, "p1.1"]);
+    const delivery: DeliveryRecord = {
       queue: "mail",
-      index: this.history.given.length,
+      index: this.history.deliveries.length,
       number,
-      token: WorkStory.token(number),
+      token: WorkHistoryBuilder.messageId(number),
       key,
       program: "p1.1",
       attempt: 1,
@@ -117,45 +120,50 @@ export class WorkStory {
       at: this.moment(),
       settling: null,
       settled: null,
-      how: null,
-      fate: "under way",
-      ...given,
+      action: null,
+      outcome: "under way",
+      ...overrides,
     };
-    this.history.given.push(one);
-    return one;
+    this.history.deliveries.push(delivery);
+    return delivery;
   }
 
   /** It is acknowledged, as its consumer is told. */
-  acknowledged(one: Given, ...more: readonly Write[]): void {
-    const { index, number, key } = one;
-    const message = key === null ? WorkStory.message(number) : WorkStory.inLine(key, number);
-    one.how = "ack";
-    one.settling = this.moment();
-    this.commit([message, null], [WorkStory.claim(number), null], [`done/mail/${index}`, `${index}`], ...more);
-    one.settled = this.moment();
-    one.fate = "acknowledged";
+  acknowledge(delivery: DeliveryRecord, ...more: readonly Write[]): void {
+    const { index, number, key } = delivery;
+    const message = key === null ? WorkHistoryBuilder.messageKey(number) : WorkHistoryBuilder.groupKey(key, number);
+    delivery.action = "ack";
+    delivery.settling = this.moment();
+    this.commit(
+      [message, null],
+      [WorkHistoryBuilder.claimKey(number), null],
+      [`done/mail/${index}`, `${index}`],
+      ...more,
+    );
+    delivery.settled = this.moment();
+    delivery.outcome = "acknowledged";
   }
 
   /** An attempt at the task `t0`, whose message is number 0 of its queue. */
-  ran(given: Partial<TaskRun> = {}): TaskRun {
+  startRun(overrides: Partial<TaskRun> = {}): TaskRun {
     const run: TaskRun = {
       type: "job",
       id: "t0",
       index: this.history.runs.length,
       program: "p1.1",
       attempt: 1,
-      fence: this.commit([`task/job//c/00/${WorkStory.token(0)}`, "p1.1"]),
+      fence: this.commit([`task/job//c/00/${WorkHistoryBuilder.messageId(0)}`, "p1.1"]),
       began: this.moment(),
       from: 0,
       checkpoints: [],
-      ...given,
+      ...overrides,
     };
     this.history.runs.push(run);
     return run;
   }
 
   /** The task `t0` is submitted. */
-  submitted(): void {
-    this.commit(["task/job//t/t0", JSON.stringify({ state: "open", token: WorkStory.token(0) })]);
+  submit(): void {
+    this.commit(["task/job//t/t0", JSON.stringify({ state: "open", token: WorkHistoryBuilder.messageId(0) })]);
   }
 }
