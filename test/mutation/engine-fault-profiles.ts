@@ -36,13 +36,16 @@ const profiles: Readonly<Record<EngineProfileName, (plan: SwarmPlan) => SwarmPla
   }),
 
   "leases at their ends": (plan) => ({
-    ...withScenarios(plan, ["forgottenPromises", "lateAnswers", "lateHandOver"]),
+    ...withScenarios(plan, ["leaseAfterRestart", "delayedHeartbeats", "delayedTransfer"]),
     leaseReads: true,
   }),
-  "reads of old leaders": (plan) => ({ ...withScenarios(plan, ["lateAnswers", "unawareLeader"]), leaseReads: false }),
-  "tails of old leaders": (plan) => withScenarios(plan, ["figureEight", "tornReturn"]),
+  "reads of old leaders": (plan) => ({
+    ...withScenarios(plan, ["delayedHeartbeats", "staleLeader"]),
+    leaseReads: false,
+  }),
+  "tails of old leaders": (plan) => withScenarios(plan, ["figureEight", "crashDuringTruncation"]),
   "members that change": (plan) => ({
-    ...withScenarios(plan, ["hastyChanges", "changeOfGuard"]),
+    ...withScenarios(plan, ["earlyReconfiguration", "massReplacement"]),
     joiners: 2,
     reconfigurations: true,
   }),

@@ -12,8 +12,8 @@ const project = fileURLToPath(new URL("../..", import.meta.url));
 const program = `
   import { Worker, isMainThread, parentPort } from "node:worker_threads";
   import { majority } from "./src/server/consensus/membership.ts";
-  import { activeDefect, unpatchedFiles } from "./test/mutation/loader.ts";
-  const seen = [majority(4), activeDefect?.name ?? null, unpatchedFiles()];
+  import { activeMutant, unpatchedFiles } from "./test/mutation/loader.ts";
+  const seen = [majority(4), activeMutant?.name ?? null, unpatchedFiles()];
   if (isMainThread) {
     const worker = new Worker(new URL(import.meta.url));
     worker.on("message", (inWorker) => console.log(JSON.stringify({ seen, inWorker })));
@@ -59,7 +59,7 @@ describe("the zoo's loader", () => {
   it("refuses a defect that does not exist", () => {
     const { status, stderr } = run("no-such-bug");
     assert.notEqual(status, 0);
-    assert.match(stderr, /QUORATE_ZOO_DEFECT is no-such-bug, which is no defect of the zoo/);
+    assert.match(stderr, /QUORATE_MUTANT is no-such-bug, which is not a known mutant/);
   });
 });
 
@@ -80,9 +80,9 @@ describe("a patch", () => {
   it("must fit exactly once, and must change something", () => {
     assert.throws(
       () => applyPatches(mutant("three", ""), "a.ts", "one two"),
-      /made-up does not fit a.ts.* 0 times.*three/s,
+      /made-up does not match a.ts.* 0 times.*three/s,
     );
-    assert.throws(() => applyPatches(mutant("o", ""), "a.ts", "one two"), /made-up does not fit a.ts.* 2 times/s);
+    assert.throws(() => applyPatches(mutant("o", ""), "a.ts", "one two"), /made-up does not match a.ts.* 2 times/s);
     assert.throws(() => applyPatches(mutant("one", "one"), "a.ts", "one two"), /changes nothing/);
     assert.throws(() => applyPatches(mutant("one", "1"), "b.ts", "one two"), /changes nothing in b.ts/);
   });

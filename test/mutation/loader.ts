@@ -13,7 +13,7 @@ import { mutants } from "./catalogue.ts";
 import type { Mutant } from "./mutant.ts";
 import { applyPatches, filesOf } from "./patch.ts";
 
-export const mutantVariable = "QUORATE_ZOO_DEFECT";
+export const mutantVariable = "QUORATE_MUTANT";
 
 const project = new URL("../..", import.meta.url).href;
 /** Node's word for a module whose types are to be stripped. */
@@ -33,7 +33,7 @@ function findMutant(name: string): Mutant | null {
   const mutant = mutants.find((candidate) => candidate.name === name);
   if (mutant === undefined) {
     throw new Error(
-      `${mutantVariable} is ${name}, which is no defect of the zoo: see test/mutation/catalogue.ts for their names`,
+      `${mutantVariable} is ${name}, which is not a known mutant: see test/mutation/catalogue.ts for the names`,
     );
   }
   return mutant;

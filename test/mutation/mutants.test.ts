@@ -10,7 +10,7 @@ const textOf = (file: string): string => readFileSync(new URL(`../../${file}`, i
 
 describe("the bug zoo", () => {
   it("has at least 50 defects, each with a name of its own, a description and a source", () => {
-    assert.ok(mutants.length >= 50, `${mutants.length} defects`);
+    assert.ok(mutants.length >= 50, `${mutants.length} mutants`);
     assert.deepEqual(
       mutants.map(({ name }) => name).filter((name, at, all) => all.indexOf(name) !== at),
       [],

@@ -17,14 +17,14 @@ export function applyPatches(mutant: Mutant, file: string, source: string): stri
     const occurrences = patched.split(patch.text).length - 1;
     if (patch.text === "" || occurrences !== 1) {
       throw new Error(
-        `defect ${mutant.name} does not fit ${file}: this text must be in it once, it is there ${occurrences} times; ` +
-          `bring the defect up to date with the file:\n${patch.text}`,
+        `mutant ${mutant.name} does not match ${file}: this text must occur once, but occurs ${occurrences} times; ` +
+          `update the mutant to match the file:\n${patch.text}`,
       );
     }
     // As a function: a replacement may contain "$".
     patched = patched.replace(patch.text, () => patch.replacement);
   }
   if (patched === source)
-    throw new Error(`defect ${mutant.name} changes nothing in ${file}: give it other replacements`);
+    throw new Error(`mutant ${mutant.name} changes nothing in ${file}: use a different replacement`);
   return patched;
 }

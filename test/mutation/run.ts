@@ -39,7 +39,7 @@ const level = readLevel(values.level);
 const seeds = parseInteger("seeds", values.seeds, 1);
 const rateSeeds = parseInteger("rate", values.rate, 0);
 const jobs = parseInteger("jobs", values.jobs, 1);
-const timeoutMs = 1_000 * parseInteger("patience", values.timeout, 1);
+const timeoutMs = 1_000 * parseInteger("timeout", values.timeout, 1);
 
 const targetFor = (mutant: Mutant): Target =>
   targetOf(mutant, values.engine ?? DEFAULT_ENGINE, { level, wild: values.wild });
@@ -77,7 +77,7 @@ async function runMutants(chosen: readonly Mutant[]): Promise<number> {
   console.log(table(results, rateSeeds));
   console.log(
     `\n${results.length - escaped.length} of ${chosen.length} caught within ${seeds} seeds, ` +
-      `in ${seconds} s with ${jobs} processes at a time, ${Math.round(cpuSeconds)} s of the processor`,
+      `in ${seconds} s with ${jobs} processes at a time, ${Math.round(cpuSeconds)} s of CPU time`,
   );
   if (escaped.length > 0) console.log(`escaped: ${escaped.join(", ")}`);
   if (unmeasured.length > 0) console.log(`not measured: ${unmeasured.join(", ")}`);
@@ -103,7 +103,7 @@ async function runControl(chosen: readonly Mutant[]): Promise<number> {
     }
     controls.stop();
   });
-  console.log(`${failures} of ${targets.size * seeds} runs fail without any defect`);
+  console.log(`${failures} of ${targets.size * seeds} runs fail without a mutant`);
   return failures > 0 ? 1 : 0;
 }
 
@@ -114,15 +114,14 @@ async function inParallel(work: () => Promise<void>): Promise<void> {
 function select(): readonly Mutant[] {
   const modules = new Set(mutants.map(({ module }) => module as string));
   if (values.module !== undefined && !modules.has(values.module)) {
-    exitWithUsageError(`--room ${values.module}: there are ${[...modules].join(", ")}`);
+    exitWithUsageError(`--module ${values.module}: expected one of ${[...modules].join(", ")}`);
   }
   if (values.engine !== undefined && !engines.has(values.engine)) {
-    exitWithUsageError(`--engine ${values.engine}: there are ${[...engines.keys()].join(", ")}`);
+    exitWithUsageError(`--engine ${values.engine}: expected one of ${[...engines.keys()].join(", ")}`);
   }
   const names = values.only?.split(",") ?? null;
   for (const name of names ?? []) {
-    if (!mutants.some((mutant) => mutant.name === name))
-      exitWithUsageError(`--only ${name}: there is no such defect in the zoo`);
+    if (!mutants.some((mutant) => mutant.name === name)) exitWithUsageError(`--only ${name}: no such mutant`);
   }
   return mutants.filter(
     ({ name, module, engine }) =>
@@ -134,17 +133,17 @@ function select(): readonly Mutant[] {
 
 function readLevel(text: string | undefined): Level | null {
   if (text === undefined || text === "cluster" || text === "engine" || text === "protocol") return text ?? null;
-  return exitWithUsageError(`--level ${text}: it is cluster, engine or protocol`);
+  return exitWithUsageError(`--level ${text}: expected cluster, engine or protocol`);
 }
 
 function parseInteger(name: string, text: string, min: number): number {
   const value = Number(text);
   if (!Number.isSafeInteger(value) || value < min)
-    exitWithUsageError(`--${name} ${text}: give a whole number of at least ${min}`);
+    exitWithUsageError(`--${name} ${text}: expected an integer of at least ${min}`);
   return value;
 }
 
 function exitWithUsageError(line: string): never {
-  process.stderr.write(`zoo: ${line}\n`);
+  process.stderr.write(`test:mutation: ${line}\n`);
   process.exit(2);
 }

@@ -27,7 +27,7 @@ const sample = [
   "id-not-compared",
 ] as const;
 /** Nobody said what is wrong. */
-const UNSPECIFIC_FAILURES = ["no exception", "the process died", "never came to rest"];
+const UNSPECIFIC_FAILURES = ["no exception", "the process died", "timed out"];
 const TIMEOUT_MS = 60_000;
 
 describe("a sample of the zoo", () => {
@@ -37,7 +37,7 @@ describe("a sample of the zoo", () => {
   for (const name of sample) {
     it(`${name} is caught`, { timeout: 3 * TIMEOUT_MS }, async () => {
       const mutant = mutants.find((candidate) => candidate.name === name);
-      assert.ok(mutant !== undefined, `there is no defect ${name} in test/mutation/catalogue.ts`);
+      assert.ok(mutant !== undefined, `there is no mutant ${name} in test/mutation/catalogue.ts`);
       const options = { target: targetOf(mutant, "raft"), seeds: 60, rateSeeds: 0, timeoutMs: TIMEOUT_MS };
       const { detection } = await detect(mutant, options, controls);
       assert.ok(detection !== null, `${name} escaped in ${options.seeds} seeds`);

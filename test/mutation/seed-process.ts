@@ -44,7 +44,7 @@ const loader = new URL("loader.ts", import.meta.url).href;
 const START_TIMEOUT_MS = 120_000;
 /** Not in the system's temporary directory: others could write there what is then run. */
 const COMPILE_CACHE = fileURLToPath(new URL("../../node_modules/.cache/compile", import.meta.url));
-const timedOut: Failure = { property: "never came to rest", message: "no end within the patience, twice" };
+const timedOut: Failure = { property: "timed out", message: "the seed exceeded the timeout twice" };
 /** Of what a dying process wrote, the end says why. */
 const STDERR_TAIL_LENGTH = 2_000;
 
@@ -92,7 +92,7 @@ export class SeedProcess {
     const { message, end } = await pending;
     if (end !== null) {
       this.stop();
-      if (end === "silence") return timedOut;
+      if (end === "timeout") return timedOut;
       return { property: "the process died", message: `${end}\n${this.#stderr}` };
     }
     const { failure, cpuMs, unpatched } = message as SeedResponse;
@@ -100,7 +100,7 @@ export class SeedProcess {
     if (unpatched.length > 0) {
       this.stop();
       throw new Error(
-        `seed ${request.seed} ran without ${unpatched.join(", ")}: ${mutant?.name} cannot show at this level`,
+        `seed ${request.seed} ran without ${unpatched.join(", ")}: ${mutant?.name} cannot be detected at this level`,
       );
     }
     return failure;
@@ -122,7 +122,7 @@ export class SeedProcess {
     if (end === null) return child;
     child.kill("SIGKILL");
     throw new Error(
-      `the process for ${mutant?.name ?? "the program as it is"} did not start (${end}):\n${this.#stderr}`,
+      `the process for ${mutant?.name ?? "the unmodified code"} did not start (${end}):\n${this.#stderr}`,
     );
   }
 }
@@ -148,7 +148,7 @@ function nextMessage(child: ChildProcess, timeoutMs: number): Promise<{ message:
     const timer = setInterval(() => {
       const now = cpuMsOf(child.pid);
       const isIdle = now === null || before === null || now - before < IDLE_MS;
-      if (isIdle || now - (startCpuMs ?? 0) >= timeoutMs) finish(null, "silence");
+      if (isIdle || now - (startCpuMs ?? 0) >= timeoutMs) finish(null, "timeout");
       before = now;
     }, timeoutMs);
     child.once("message", onMessage);

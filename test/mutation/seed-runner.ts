@@ -46,7 +46,8 @@ async function loadLevel(level: Level): Promise<Run> {
   const { runPlan } = await import("../../src/simulator/cluster/run-seed.ts");
   const { planOf } = await import("./fault-profiles.ts");
   return async ({ seed, engine, profile }) => {
-    if (isEngineProfile(profile)) throw new Error(`whole members have no habitat "${profile}"`);
+    if (isEngineProfile(profile))
+      throw new Error(`"${profile}" is an engine fault profile and cannot be used for a cluster`);
     return (await runPlan(planOf(seed, engine, profile))).failure;
   };
 }

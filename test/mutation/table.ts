@@ -14,9 +14,9 @@ export function describeResult({ mutant, detection, controlFailures, seconds }: 
 /** All of them: defect, engine, where, caught by, after how many seeds, seconds, and in how many of the next, if that was asked. */
 export function table(results: readonly MutantResult[], rateSeeds: number): string {
   const head = [
-    "defect",
+    "mutant",
     "engine",
-    "where",
+    "target",
     "caught by",
     "seeds",
     "seconds",

@@ -21,7 +21,7 @@ describe("a killed leader is replaced before an election timeout has passed", ()
           cluster.crash(leader);
           cluster.elect(5_000);
           const ms = cluster.time - killed;
-          assert.ok(ms < 1_000, `seed ${seed}: nobody led for ${ms.toFixed(0)} ms`);
+          assert.ok(ms < 1_000, `seed ${seed}: no leader for ${ms.toFixed(0)} ms`);
         }
       });
     }
@@ -40,7 +40,7 @@ describe("a leader that hears a quorum only with a stalled disk", () => {
       cluster.network.cutOneWay(mute, leader);
       cluster.network.cutOneWay(leader, deaf);
       cluster.propose(leader, new Uint8Array([1]));
-      cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 30_000, "another leads");
+      cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 30_000, "a new leader");
       const call = cluster.propose(cluster.elect(), new Uint8Array([2]));
       cluster.run(500);
       assert.ok(cluster.isCommitted(call));

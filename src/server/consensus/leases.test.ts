@@ -15,15 +15,19 @@ describe("a leader whose peers have longer election timeouts, and promise as muc
         engine: { leaseReads: true, clockDriftMs: 100 },
         perMember: (id) => (id === 1n ? { priority: 1 } : { electionTimeoutMs: 5_000 }),
       });
-      cluster.runUntil(() => cluster.leader === 1n && cluster.engine(1n).status.settled, 60_000, "1 leads");
+      cluster.runUntil(
+        () => cluster.leader === 1n && cluster.engine(1n).status.settled,
+        60_000,
+        "member 1 is the leader",
+      );
       cluster.member(1n).setRate(0.95, cluster.time);
       cluster.run(500);
       cluster.pause(1n);
       cluster.isolate(1n);
       for (const id of [2n, 3n]) cluster.feed(id, { type: "linkLost", peer: 1n });
-      cluster.runUntil(() => cluster.leader !== 1n && cluster.leader !== 0n, 10_000, "another leads");
+      cluster.runUntil(() => cluster.leader !== 1n && cluster.leader !== 0n, 10_000, "a new leader");
       const call = cluster.propose(cluster.elect(), new Uint8Array([7]));
-      cluster.runUntil(() => cluster.isCommitted(call), 1_000, "a write that 1 does not know");
+      cluster.runUntil(() => cluster.isCommitted(call), 1_000, "a commit unknown to member 1");
       // It goes on with this read, before anything that it missed: a stale answer would be a violation of "fresh reads".
       cluster.member(1n).paused = false;
       cluster.read(1n);

@@ -12,7 +12,7 @@ class RecordingObserver implements EngineObserver {
   readonly effects: Effects[] = [];
 
   started(id: MemberId, incarnation: number, start: EngineStart): void {
-    this.lines.push(`${id} starts life ${incarnation} with ${start.entries.length}`);
+    this.lines.push(`${id} starts incarnation ${incarnation} with ${start.entries.length}`);
   }
 
   stepped(id: MemberId, incarnation: number, input: Input, now: number): void {
@@ -56,10 +56,10 @@ describe("a watched engine", () => {
     again.step({ type: "read", id: 4 }, 8);
     again.effects();
     assert.deepEqual(recorder.lines, [
-      "1 starts life 1 with 1",
+      "1 starts incarnation 1 with 1",
       "1/1 tick at 5",
-      "2 starts life 1 with 1",
-      "1 starts life 2 with 1",
+      "2 starts incarnation 1 with 1",
+      "1 starts incarnation 2 with 1",
       "1/2 read at 8",
       "1/2 follower drained",
     ]);

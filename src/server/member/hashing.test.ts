@@ -13,7 +13,7 @@ class CountingKeyspace extends Keyspace {
   override freeze(): KeyspaceImage {
     this.freezeCount += 1;
     this.inFlight += 1;
-    assert.equal(this.inFlight, 1, "one at a time");
+    assert.equal(this.inFlight, 1, "only one hash may be computed at a time");
     const image = super.freeze();
     return {
       revision: image.revision,

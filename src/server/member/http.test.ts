@@ -211,12 +211,12 @@ test("a connection whose request does not come in time is closed, also one that 
   t.mock.timers.tick(1);
   assert.equal(slow.server.destroyed, true);
   assert.equal(idle.server.destroyed, false);
-  assert.equal(idle.server.timeout ?? 0, 0, "no shorter time limit of Node's");
+  assert.equal(idle.server.timeout ?? 0, 0, "Node must not set a shorter timeout");
   t.mock.timers.tick(100_000);
   assert.equal(idle.server.destroyed, false, "proxies keep connections for a minute, Go's clients for 90 s");
   t.mock.timers.tick(10_000);
   assert.equal(idle.server.destroyed, true);
-  assert.equal(busy.server.destroyed, false, "its second request is not answered yet");
+  assert.equal(busy.server.destroyed, false, "its second request is still in flight");
   busy.client.destroy();
   slow.client.destroy();
   idle.client.destroy();

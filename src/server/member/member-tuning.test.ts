@@ -10,7 +10,7 @@ test("on a small disk the log leaves room for the snapshot that lets it go", () 
     // file may grow to twice its size.
     const log =
       Math.max(snapshotLogBytes, deferredLogBytes, snapshot) + 2 * segmentBytes + 2 * segmentBytes + segmentBytes;
-    assert.ok(2 * snapshot + log < capacity, `${capacity} bytes of room`);
+    assert.ok(2 * snapshot + log < capacity, `capacity of ${capacity} bytes`);
   }
 });
 

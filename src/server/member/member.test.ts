@@ -101,7 +101,11 @@ test("no member founds a cluster beside the one that runs where it wants to be",
       code: "CONFIG",
       message: /is waiting for .*: start it with --initial-cluster-state existing/,
     });
-    assert.equal(existsSync(join(directory, "b")), false, "its data directory would be another cluster's");
+    assert.equal(
+      existsSync(join(directory, "b")),
+      false,
+      "no data directory may be created, because it would belong to a different cluster",
+    );
   } finally {
     await firstMember.stop({ handOver: false });
     rmSync(directory, { recursive: true });

@@ -44,7 +44,7 @@ test("a histogram's buckets are sums, and a value on a bound belongs below it", 
 test("wrong use is refused: a bad or taken name, a counter that falls", () => {
   const metrics = new Metrics();
   metrics.counter("a", "A.");
-  assert.throws(() => metrics.counter("a", "A."), /the metric a exists already/);
-  assert.throws(() => metrics.counter("a b", "A."), /"a b" cannot be the name of a metric/);
-  assert.throws(() => metrics.counter("c", "C.").add(-1), /counter c cannot fall/);
+  assert.throws(() => metrics.counter("a", "A."), /the metric a is already registered/);
+  assert.throws(() => metrics.counter("a b", "A."), /"a b" is not a valid metric name/);
+  assert.throws(() => metrics.counter("c", "C.").add(-1), /counter c cannot decrease/);
 });

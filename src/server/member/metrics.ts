@@ -38,7 +38,7 @@ export class Counter {
   }
 
   add(amount = 1, labels: Labels = {}): void {
-    if (amount < 0) throw new RangeError(`counter ${this.#name} cannot fall, but was given ${amount}`);
+    if (amount < 0) throw new RangeError(`counter ${this.#name} cannot decrease, but was given ${amount}`);
     this.cell(labels).value += amount;
   }
 
@@ -159,8 +159,8 @@ export class Metrics {
   }
 
   #add(family: Family): void {
-    if (!NAME.test(family.name)) throw new RangeError(`"${family.name}" cannot be the name of a metric`);
-    if (this.#families.has(family.name)) throw new RangeError(`the metric ${family.name} exists already`);
+    if (!NAME.test(family.name)) throw new RangeError(`"${family.name}" is not a valid metric name`);
+    if (this.#families.has(family.name)) throw new RangeError(`the metric ${family.name} is already registered`);
     this.#families.set(family.name, family);
   }
 }

@@ -81,13 +81,38 @@ suite("handshake", () => {
   });
 
   const refused: readonly [string, Partial<Hello>, HandshakeCode, RegExp][] = [
-    ["a newer protocol", { oldestVersion: 2, newestVersion: 3 }, HandshakeCode.wrongVersion, /2 to 3 offered, 1 to 1/],
-    ["no protocol", { oldestVersion: 0, newestVersion: 0 }, HandshakeCode.wrongVersion, /0 to 0 offered/],
-    ["another cluster", { clusterId: 0xabcn }, HandshakeCode.wrongCluster, /wrong cluster: abc requested, this is c1/],
-    ["another member", { to: 3n }, HandshakeCode.wrongMember, /wrong member: 3 requested, 2 listens here/],
-    ["itself", { from: 2n, nonce: 0x22n }, HandshakeCode.sameMember, /connected to itself/],
-    ["its twin", { from: 2n }, HandshakeCode.sameMember, /another process has the same member ID/],
-    ["nobody", { from: 0n }, HandshakeCode.sameMember, /0 cannot connect here/],
+    [
+      "offers only newer protocol versions",
+      { oldestVersion: 2, newestVersion: 3 },
+      HandshakeCode.wrongVersion,
+      /2 to 3 offered, 1 to 1/,
+    ],
+    [
+      "offers no valid protocol version",
+      { oldestVersion: 0, newestVersion: 0 },
+      HandshakeCode.wrongVersion,
+      /0 to 0 offered/,
+    ],
+    [
+      "names another cluster",
+      { clusterId: 0xabcn },
+      HandshakeCode.wrongCluster,
+      /wrong cluster: abc requested, this is c1/,
+    ],
+    [
+      "is addressed to another member",
+      { to: 3n },
+      HandshakeCode.wrongMember,
+      /wrong member: 3 requested, 2 listens here/,
+    ],
+    ["comes from this process", { from: 2n, nonce: 0x22n }, HandshakeCode.sameMember, /connected to itself/],
+    [
+      "comes from another process with this member's ID",
+      { from: 2n },
+      HandshakeCode.sameMember,
+      /another process has the same member ID/,
+    ],
+    ["comes from member ID 0", { from: 0n }, HandshakeCode.sameMember, /0 cannot connect here/],
   ];
   for (const [description, difference, code, reason] of refused) {
     test(`a hello from or for ${description} is refused with its reason`, () => {

@@ -80,7 +80,7 @@ suite("a silent end", () => {
     w.a.transport.flush();
     await w.advance(10);
     assert.deepEqual(texts(w.b), ["still here"]);
-    assert.deepEqual(w.a.frames, [], "signs of life are not delivered");
+    assert.deepEqual(w.a.frames, [], "keepalive frames are not delivered");
     await w.close();
   });
 
@@ -262,7 +262,7 @@ suite("membership and life of a transport", () => {
         frame: () => undefined,
         linkUp: () => undefined,
         linkLost: (id) => {
-          log.push(`told of ${id}`);
+          log.push(`lost ${id}`);
           transport.setPeers(id === 2n ? [peer(3n)] : []);
         },
       },
@@ -271,8 +271,8 @@ suite("membership and life of a transport", () => {
     transport.setPeers([peer(2n)]);
     await w.advance(5000);
     assert.deepEqual(
-      log.filter((line) => line.startsWith("told")),
-      ["told of 2", "told of 3"],
+      log.filter((line) => line.startsWith("lost")),
+      ["lost 2", "lost 3"],
     );
     await transport.close();
     await w.close();

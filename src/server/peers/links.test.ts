@@ -150,7 +150,10 @@ suite("links", () => {
     assert.ok(Math.max(...waits) <= 1000);
     assert.ok(attempts.length >= 20 && attempts.length <= 60, `${attempts.length} attempts in 20 s`);
     assert.equal(a.events.length, w.network.attempts.length);
-    assert.equal(a.events[0], "lost 2: member 2: cannot connect to m2:7102: ECONNREFUSED: nobody listens on m2:7102");
+    assert.equal(
+      a.events[0],
+      "lost 2: member 2: cannot connect to m2:7102: ECONNREFUSED: nothing is listening on m2:7102",
+    );
     await w.close();
   });
 
@@ -197,7 +200,7 @@ suite("links", () => {
     a.transport.setPeers([peer(2n)]);
     await w.advance(1100);
     assert.deepEqual(a.events, [
-      "lost 2: member 2: cannot connect to m2:7002: ETIMEDOUT: no answer from m2:7002 within 1000 ms",
+      "lost 2: member 2: cannot connect to m2:7002: ETIMEDOUT: no response from m2:7002 within 1000 ms",
     ]);
     w.faults.heal("m1", "m2");
     await w.environmentAt(portOf(2n)).network.listen(addressOf(portOf(2n)), () => undefined);

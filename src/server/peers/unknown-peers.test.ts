@@ -130,7 +130,7 @@ suite("a member that is connected without being named", () => {
     await net.advance(10);
     assert.deepEqual([leader.frames, absent.frames], [["2: yes"], ["1: append"]]);
     await net.advance(30_000);
-    assert.deepEqual([leader.events, absent.events], [["up 2"], ["up 1"]], "and for as long as they live");
+    assert.deepEqual([leader.events, absent.events], [["up 2"], ["up 1"]], "both links stay up");
   });
 
   test("is let go of when its own connection ends, with a report", async () => {
@@ -155,7 +155,7 @@ suite("a member that is connected without being named", () => {
     assert.match(absent.events[1] ?? "", /^lost 1: /);
     const { length } = absent.events;
     await net.advance(10_000);
-    assert.equal(absent.events.length, length, "nobody tries any more");
+    assert.equal(absent.events.length, length, "there are no further attempts");
   });
 
   test("keeps its link when it is named, and when it is not any more", async () => {
@@ -233,7 +233,7 @@ suite("a member that is connected without being named", () => {
     );
     assert.equal(send(member, 1n, "secret"), false);
     assert.deepEqual(other.frames, []);
-    assert.equal(member.warnings.length, 1, "told once");
+    assert.equal(member.warnings.length, 1, "the failure is logged once");
   });
 
   test("is turned away, and not dialled, when there are too many of its kind", async () => {
@@ -253,7 +253,7 @@ suite("a member that is connected without being named", () => {
     );
     member.transport.setPeers([peer(1n)]);
     await net.advance(2_000);
-    assert.equal(member.events.at(-1), "up 3", "who is named does not count");
+    assert.equal(member.events.at(-1), "up 3", "listed peers do not count towards the limit");
   });
 });
 
@@ -282,7 +282,7 @@ suite("a peer that moved", () => {
     assert.equal(send(absent, 1n, "found"), true);
     await net.advance(10);
     assert.deepEqual(leader.frames, ["2: found"]);
-    assert.equal(absent.events.length, length, "its link was not touched");
+    assert.equal(absent.events.length, length, "the link stayed up");
   });
 
   test("while we did is found where somebody may be, and who stayed is not asked for it", async () => {
@@ -358,10 +358,10 @@ suite("a removed member", () => {
     reason: "",
   };
   const ignoredResponses: readonly [string, Partial<HandshakeResponse>][] = [
-    ["another member than the one that was asked for", { memberId: 3n }],
-    ["a member of another cluster", { clusterId: 0xc2n }],
+    ["a removal notice from an unexpected member", { memberId: 3n }],
+    ["a removal notice from another cluster", { clusterId: 0xc2n }],
     ["a refusal for another reason", { code: HandshakeCode.tooManyUnknown }],
-    ["a refusal that a later version knows", { code: 99 }],
+    ["a refusal with an unknown code", { code: 99 }],
   ];
   for (const [description, overrides] of ignoredResponses) {
     test(`does not believe ${description}`, async () => {

@@ -37,7 +37,11 @@ class GroupModel {
     const snapshots = [this.published, ...this.candidates];
     const snapshot =
       snapshots.find((candidate) => (candidate?.meta.index ?? 0) === (found.snapshot?.index ?? 0)) ?? null;
-    assert.deepEqual(found.snapshot, snapshot?.meta ?? null, `${context}: the snapshot is one that was published`);
+    assert.deepEqual(
+      found.snapshot,
+      snapshot?.meta ?? null,
+      `${context}: the recovered snapshot is one that was published`,
+    );
     assert.equal(content, snapshot?.content ?? null, `${context}: the snapshot's content`);
     assert.equal(found.untrusted, false, `${context}: ${found.findings.join("; ")}`);
     const seen = describe(found.entries, found.state === null ? null : Buffer.from(found.state).toString());
@@ -46,12 +50,12 @@ class GroupModel {
     );
     assert.ok(
       matching >= this.lastDurable,
-      `${context}: write ${this.lastDurable} was durable, found is write ${matching}`,
+      `${context}: write ${this.lastDurable} was durable, but recovery ended at write ${matching}`,
     );
     const afterWrite = snapshot?.afterWrite ?? 0;
     assert.ok(
       matching >= afterWrite,
-      `${context}: the snapshot was published behind write ${afterWrite}, found is ${matching}`,
+      `${context}: the snapshot was published after write ${afterWrite}, but recovery ended at write ${matching}`,
     );
     const base = { index: found.snapshot?.index ?? 0, epoch: found.snapshot?.epoch ?? 0 };
     this.images = [
@@ -154,7 +158,7 @@ async function runIncarnations(seed: number, count: number): Promise<void> {
   const random = new SeededRandom(seed * 7 + 1);
   const models = [new GroupModel(), new GroupModel()];
   for (let incarnation = 0; incarnation < count; incarnation++) {
-    const context = `seed ${seed}, life ${incarnation}`;
+    const context = `seed ${seed}, incarnation ${incarnation}`;
     const crashAt = machine.disk.operations + 1 + random.below(incarnation % 3 === 2 ? 40 : 250);
     machine.crashAt = crashAt;
     const running = await machine.openOrCrash({ segmentBytes: 4096 + 4096 * random.below(3) });
@@ -193,7 +197,7 @@ async function runIncarnations(seed: number, count: number): Promise<void> {
     machine.crash();
   }
   const last = await machine.open();
-  await check(last, models, `seed ${seed}, at last`);
+  await check(last, models, `seed ${seed}, final recovery`);
   await last.storage.close();
 }
 

@@ -72,7 +72,7 @@ test("scenario 44: a bad record in front of valid ones is damage, not a torn tai
     });
     const { recovered } = (await machine.open({ repairable: true })).storage.group(0);
     assert.equal(recovered.untrusted, true);
-    assert.equal(recovered.entries.length, damagedBatch, "entries in front of the damage are handed out");
+    assert.equal(recovered.entries.length, damagedBatch, "the entries before the damage are recovered");
   }
 });
 
@@ -179,15 +179,15 @@ test("scenario 45: a failed sync poisons the store, however the next one would e
     group.write(writeOf(target === "spare.new" ? 5 : 3, { state: Buffer.from("x") }));
     await machine.advance(10_000);
     await machine.settle();
-    assert.equal(running.durable.get(0), lastDurable, "nothing becomes durable any more");
+    assert.equal(running.durable.get(0), lastDurable, "no further write becomes durable");
     await assert.rejects(takeSnapshot(group, { index: 1, epoch: 1, membership }, Buffer.from("s")), {
       code: "STORAGE_FAILED",
     });
     await running.storage.close();
-    assert.equal(running.failures.length, 1, "told once");
+    assert.equal(running.failures.length, 1, "the failure is reported once");
     const after = await machine.open();
     const last = after.storage.group(0).recovered.entries.at(-1)?.index ?? 0;
-    assert.ok(last >= (lastDurable ?? 0), "what was told to be durable is there after a restart");
+    assert.ok(last >= (lastDurable ?? 0), "writes reported as durable survive a restart");
   }
 });
 
@@ -232,11 +232,11 @@ test("scenario 47: a full disk is told early, writes wait in order, and go on wh
   writeEntries(1);
   await machine.settle();
   assert.deepEqual(running.full, [true]);
-  assert.equal(running.durable.get(0), number, "told while writes still go through: the reserve");
+  assert.equal(running.durable.get(0), number, "the full disk is reported while writes still succeed");
   writeEntries(60);
   await machine.settle();
   const stuckAt = running.durable.get(0) ?? 0;
-  assert.ok(stuckAt < number, "in the end the reserve is used up");
+  assert.ok(stuckAt < number, "writes block once the preallocated space is used up");
   await machine.advance(5000);
   await machine.settle();
   assert.equal(running.durable.get(0), stuckAt);
@@ -451,12 +451,12 @@ test("a segment is not removed while its end is being cut off after a start", as
   await machine.settle();
   machine.disk.unhang((operation) => operation === "remove");
   await machine.settle();
-  assert.ok(machine.disk.files.includes(last), "it is being cut");
+  assert.ok(machine.disk.files.includes(last), "the segment is kept during truncation");
   machine.disk.hangs = () => false;
   machine.disk.unhang();
   await released;
   await machine.settle();
-  assert.ok(!old.some((path) => machine.disk.files.includes(path)), "and removed when it was");
+  assert.ok(!old.some((path) => machine.disk.files.includes(path)), "the old segments are deleted after truncation");
   await storage.close();
   assert.deepEqual(failures, []);
   const again = (await machine.open({ repairable: false })).storage.group(0).recovered;

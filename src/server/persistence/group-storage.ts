@@ -37,14 +37,14 @@ export class LogGroup implements GroupStorage {
 
   get recovered(): Recovered {
     if (this.#recovered === null)
-      throw new InvariantViolation(`what was recovered of group ${this.#id} was let go with its first write`);
+      throw new InvariantViolation(`the recovered data of group ${this.#id} was released by its first write`);
     return this.#recovered;
   }
 
   write(write: Write): void {
     const expected = (this.#lastWrite ?? write.number - 1) + 1;
     if (write.number !== expected)
-      throw new InvariantViolation(`write ${write.number} of group ${this.#id} comes where ${expected} is due`);
+      throw new InvariantViolation(`group ${this.#id} received write ${write.number}, expected ${expected}`);
     this.#lastWrite = write.number;
     this.#recovered = null;
     const records: LogRecord[] = [];
@@ -115,7 +115,7 @@ export class LogGroup implements GroupStorage {
     const published = this.#snapshots.newest(this.#id);
     if (!(published !== null && published.index >= meta.index))
       throw new InvariantViolation(
-        `the log of group ${this.#id} cannot start behind snapshot ${meta.index}: it is not published`,
+        `the log of group ${this.#id} cannot start after snapshot ${meta.index}: it is not published`,
       );
     if (this.#log.contains(meta)) return ResetKind.keep;
     this.#log.reset(meta);

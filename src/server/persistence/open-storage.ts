@@ -201,7 +201,7 @@ class MemberStorage implements Storage {
     let group = this.#groups.get(id);
     if (group === undefined) {
       if (!(Number.isInteger(id) && id >= 0 && id < 2 ** 32))
-        throw new InvariantViolation(`${id} is no group: it must be a 32-bit number`);
+        throw new InvariantViolation(`invalid group ID ${id}: it must be an unsigned 32-bit integer`);
       const found = this.#recoveredGroups.get(id);
       this.#recoveredGroups.delete(id);
       const recovered = found ?? { ...this.#emptyGroup, log: new GroupLog({ index: 0, epoch: 0 }) };
@@ -336,7 +336,7 @@ async function isUsed(disk: Disk, directory: string): Promise<boolean> {
 async function create(disk: Disk, directory: string, identity: StorageIdentity): Promise<void> {
   const nameBytes = Buffer.byteLength(identity.engine);
   if (!(nameBytes > 0 && nameBytes <= maxEngineNameBytes))
-    throw new InvariantViolation(`"${identity.engine}" is no engine's name: 1 to 32 bytes`);
+    throw new InvariantViolation(`invalid engine name "${identity.engine}": it must have 1 to 32 bytes`);
   await disk.makeDirectory(`${directory}/${logName}`);
   await disk.makeDirectory(`${directory}/${snapshotsName}`);
   // `foreignName` relies on this order, also after a crash.

@@ -157,7 +157,8 @@ export function looksLikeHeader(from: Buffer, at: number, limit: number): boolea
 
 /** Writes a whole number below 2^53 as 64 bits. */
 export function writeNumber(into: Buffer, value: number, at: number): void {
-  if (!(Number.isSafeInteger(value) && value >= 0)) throw new InvariantViolation(`${value} is no position in a log`);
+  if (!(Number.isSafeInteger(value) && value >= 0))
+    throw new InvariantViolation(`${value} is not a valid log position`);
   into.writeUInt32LE(value % 0x1_0000_0000, at);
   into.writeUInt32LE(Math.floor(value / 0x1_0000_0000), at + 4);
 }

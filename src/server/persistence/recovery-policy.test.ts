@@ -36,7 +36,7 @@ test("what a group may believe: every case of the evidence", () => {
             const expected = lossless ? "trust" : repairable ? "distrust" : "refuse";
             assert.equal(verdict, expected, JSON.stringify(evidence));
             const facts = [end !== "clean", hint === "beyond", cover === "gap", markedUntrusted].filter(Boolean).length;
-            assert.equal(reasons.length, facts, "each fact that is not as it should be is told");
+            assert.equal(reasons.length, facts, "there is one reason per anomaly");
           }
         }
       }

@@ -32,7 +32,7 @@ async function killDuringWrite(seed: number, injectFault: (machine: Machine) => 
 
 // Scenario 51, and seed 1043 of the simulator: the second start said that entry 2 was durable, and the third had lost it.
 for (const [description, injectFault] of [
-  ["a sync that never came back", (machine: Machine): void => void (machine.disk.hangs = (kind) => kind === "sync")],
+  ["a sync that hung", (machine: Machine): void => void (machine.disk.hangs = (kind) => kind === "sync")],
   ["a sync that failed", (machine: Machine): void => void (machine.disk.fails = (kind) => kind === "sync")],
 ] as const) {
   test(`what a start hands out stays, also what a killed process had written before ${description}`, async () => {
@@ -44,6 +44,6 @@ for (const [description, injectFault] of [
       machine.crash();
       assert.equal(await recoverLastIndex(machine), first, `seed ${seed}`);
     }
-    assert.ok(unsyncedRecovered > 0, "the situation never came about");
+    assert.ok(unsyncedRecovered > 0, "no seed recovered the unsynced entry");
   });
 }

@@ -92,7 +92,7 @@ function randomLocation(machine: Machine, random: SeededRandom): { path: string;
 }
 
 const damages: Record<string, Damage> = {
-  "a bit": (machine, random) => {
+  "a flipped bit": (machine, random) => {
     const { path, at } = randomLocation(machine, random);
     const bit = random.below(8);
     machine.alter(path, (content) => {
@@ -113,7 +113,7 @@ const damages: Record<string, Damage> = {
     machine.alter(path, (content) => noise.copy(content, page));
     return `noise at ${page} in ${path}`;
   },
-  "a sector that belongs elsewhere": (machine, random) => {
+  "a misdirected sector": (machine, random) => {
     const from = randomLocation(machine, random);
     const to = randomLocation(machine, random);
     const sector = Math.floor(from.at / 512) * 512;
@@ -122,7 +122,7 @@ const damages: Record<string, Damage> = {
     machine.alter(to.path, (content) => bytes.copy(content, target));
     return `${from.path} ${sector} written over ${to.path} ${target}`;
   },
-  "a file cut short": (machine, random) => {
+  "a truncated file": (machine, random) => {
     const { path, at } = randomLocation(machine, random);
     const content = machine.contentOf(path);
     machine.disk.lose(path);
@@ -176,7 +176,10 @@ async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: n
     );
     if (recovered.untrusted) {
       assert.ok(recovered.findings.length > 0, context());
-      assert.ok(image >= 0 || recovered.entries.length === 0, `${context()}: never anything that was not there`);
+      assert.ok(
+        image >= 0 || recovered.entries.length === 0,
+        `${context()}: only entries that were written are recovered`,
+      );
       const state = recovered.state === null ? null : Buffer.from(recovered.state).toString();
       assert.ok(
         images.slice(Math.max(0, image)).some((candidate) => candidate.state === state),
@@ -188,7 +191,11 @@ async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: n
       assert.equal(Buffer.from(recovered.state ?? "").toString(), images.at(-1)?.state ?? "", context());
     }
   }
-  assert.equal(refused, untrusted, `${context()}: alone it is refused if and only if with peers it is untrusted`);
+  assert.equal(
+    refused,
+    untrusted,
+    `${context()}: opening without peers fails if and only if the data is untrusted with peers`,
+  );
   await assertStaysUntrusted(copy, running, context());
   return untrusted ? "untrusted" : "whole";
 }
@@ -222,7 +229,7 @@ async function assertStaysUntrusted(
   assert.deepEqual(
     found.map((group) => group.untrusted),
     untrusted,
-    `${context}: after another start`,
+    `${context}: after a restart`,
   );
   assert.deepEqual(
     found.map((group) => group.entries.at(-1)?.index),
@@ -231,7 +238,8 @@ async function assertStaysUntrusted(
   );
   await writeAndCrash(second, true);
   const third = (await machine.open()).storage;
-  for (const id of groups) assert.equal(third.group(id).recovered.untrusted, false, `${context}: made good`);
+  for (const id of groups)
+    assert.equal(third.group(id).recovered.untrusted, false, `${context}: trusted after markTrusted`);
   await third.close();
 }
 
@@ -242,6 +250,6 @@ for (const [kind, damage] of Object.entries(damages)) {
       const fixture = await buildFixture(seed);
       for (let trial = 0; trial < 15; trial++) outcomes[await tryDamage(fixture, kind, damage, seed * 1000 + trial)]++;
     }
-    assert.ok(outcomes.untrusted > 10, `the damage was felt: ${JSON.stringify(outcomes)}`);
+    assert.ok(outcomes.untrusted > 10, `enough trials caused data loss: ${JSON.stringify(outcomes)}`);
   });
 }

@@ -134,7 +134,7 @@ test("records that are each good do not make a batch that was not written", () =
   const second = segmentHeaderBytes + 56;
   other.bytes.copy(one.bytes, second, second, second + 56);
   const found = decodeRecord(one.bytes, second, one.bytes.length, seed);
-  assert.ok(found.type === "record" && found.record.index === 3, "the record by itself is good");
+  assert.ok(found.type === "record" && found.record.index === 3, "the record is valid on its own");
   assert.deepEqual(scan(one.bytes).batches, []);
 });
 

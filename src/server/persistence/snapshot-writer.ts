@@ -98,7 +98,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
 
   async abort(): Promise<void> {
     if (this.#state === "ended") return;
-    assert(this.#state === "open", "a snapshot is aborted while a write to it is under way");
+    assert(this.#state === "open", "a snapshot was aborted while a write was in flight");
     this.#state = "ended";
     await this.#file.close();
     await this.#owner.discard();

@@ -29,9 +29,9 @@ test("content comes back from any place in any length, however it was cut when i
         const writer = await group.beginSnapshot(meta);
         for (let at = 0; at < size; at += step) {
           await writer.write(content.subarray(at, at + step));
-          assert.equal(writer.offset, Math.min(size, at + step), "where a resumed transfer goes on");
+          assert.equal(writer.offset, Math.min(size, at + step), "offset is the position at which a transfer resumes");
         }
-        assert.equal(await group.openSnapshot(), null, "invisible until it is committed");
+        assert.equal(await group.openSnapshot(), null, "the snapshot is invisible until it is committed");
         await writer.commit();
         const reader = await group.openSnapshot();
         assert.ok(reader !== null);
@@ -71,7 +71,7 @@ test("every damaged byte of a snapshot is noticed: by the reader, and by the nex
   const { recovered } = (await machine.open()).storage.group(0);
   assert.equal(recovered.snapshot, null);
   assert.match(recovered.findings.join(), /skipped a snapshot: .*\.snap is damaged 0 bytes into its content/);
-  assert.equal(recovered.untrusted, false, "the log still has everything from its first entry on");
+  assert.equal(recovered.untrusted, false, "the log is still complete from its first entry");
   assert.equal(recovered.entries.length, 2);
 });
 

@@ -125,7 +125,7 @@ test("an older snapshot than the one to be installed is a failure", async () => 
   applier.install(metaAt(10));
   applier.run();
   await nextIteration();
-  assert.match(String(failures[0]), /newest snapshot is at index 9, one of at least 10 was wanted/);
+  assert.match(String(failures[0]), /newest snapshot is at index 9, expected at least 10/);
 });
 
 test("what came of a batch is kept for who waits for it, and for nobody else", () => {

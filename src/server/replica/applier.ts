@@ -198,9 +198,11 @@ export class Applier {
 
   #apply(entry: Entry, deadline: number): void {
     if (entry.index !== this.#index + 1)
-      throw new InvariantViolation(`entry ${entry.index} is to be applied behind entry ${this.#index}`);
+      throw new InvariantViolation(`cannot apply entry ${entry.index} after entry ${this.#index}`);
     if (entry.epoch < this.#epoch)
-      throw new InvariantViolation(`entry ${entry.index} has epoch ${entry.epoch} behind epoch ${this.#epoch}`);
+      throw new InvariantViolation(
+        `entry ${entry.index} has epoch ${entry.epoch}, lower than the applied epoch ${this.#epoch}`,
+      );
     const batch = entry.kind === EntryKind.command ? this.#applyCommands(entry, deadline) : null;
     if (this.isWithinEntry) return;
     this.#index = entry.index;
@@ -221,7 +223,7 @@ export class Applier {
         break;
       }
       case EntryKind.hole:
-        throw new InvariantViolation(`entry ${entry.index} is to be applied, but it is a hole`);
+        throw new InvariantViolation(`cannot apply entry ${entry.index}: it is a hole`);
       default:
         return unreachable(entry.kind, "kind of entry");
     }
@@ -323,7 +325,7 @@ export async function loadKeyspace(storage: SnapshotSource, meta: SnapshotMeta):
   const loaded = await loadSnapshot(storage, meta.index);
   const found = loaded.meta.index;
   if (found !== meta.index)
-    throw new InvariantViolation(`the newest snapshot is at index ${found}, the one at ${meta.index} was wanted`);
+    throw new InvariantViolation(`the newest snapshot is at index ${found}, expected ${meta.index}`);
   return loaded.keyspace;
 }
 
@@ -334,9 +336,7 @@ async function loadSnapshot(storage: SnapshotSource, index: number): Promise<Loa
   try {
     const { meta, size } = reader;
     if (meta.index < index)
-      throw new InvariantViolation(
-        `the newest snapshot is at index ${meta.index}, one of at least ${index} was wanted`,
-      );
+      throw new InvariantViolation(`the newest snapshot is at index ${meta.index}, expected at least ${index}`);
     const loader = new KeyspaceLoader();
     for (let offset = 0; offset < size; ) {
       const chunk = await reader.read(offset, LOAD_CHUNK_BYTES);

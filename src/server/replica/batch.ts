@@ -76,11 +76,12 @@ export function decodeBatch(bytes: Uint8Array): { batchId: BatchId; commands: Ui
   let offset = HEADER_BYTES;
   for (let i = 0; i < count; i++) {
     const length = view.getUint32(offset, true);
-    if (offset + 4 + length > bytes.length) throw new RangeError(`command ${i} of ${count} ends behind its batch`);
+    if (offset + 4 + length > bytes.length)
+      throw new RangeError(`command ${i} of ${count} extends past the end of its batch`);
     commands.push(bytes.subarray(offset + 4, offset + 4 + length));
     offset += 4 + length;
   }
-  if (offset !== bytes.length) throw new RangeError(`${bytes.length - offset} bytes too many behind ${count} commands`);
+  if (offset !== bytes.length) throw new RangeError(`${bytes.length - offset} trailing bytes after ${count} commands`);
   const batchId = {
     proposer: view.getBigUint64(8, true),
     boot: view.getUint32(4, true),

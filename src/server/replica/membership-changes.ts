@@ -39,7 +39,7 @@ export function changeMembership(change: MemberChange, ports: MembershipPorts): 
     ports.reconfigure(plan, (error) => {
       if (error !== null) return reject(error);
       const after = ports.members().list();
-      assert(planned !== null, "a change was applied that was never planned");
+      assert(planned !== null, "a membership change was applied without having been planned");
       const member: Member = planned;
       const applied = after.find(({ id }) => id === member.id);
       // An addition may be certain before it is applied.

@@ -165,7 +165,11 @@ test("who asks for it is told what became of a command that was answered too ear
     all.applied(batch?.sequence ?? 0, [done]);
     all.applied(batch?.sequence ?? 0, [done]);
   }
-  assert.deepEqual(reported, ["error", "error", "done"], "what its epoch has not applied never will be");
+  assert.deepEqual(
+    reported,
+    ["error", "error", "done"],
+    "a batch that was not applied in its own epoch has no late result",
+  );
   assert.equal(all.hasInFlight || all.hasWaiting, false);
 });
 

@@ -125,7 +125,9 @@ export class Proposals {
   ): InFlightBatch | null {
     if (this.#waiting.length === 0) return null;
     if (epoch < this.#epochApplied)
-      throw new InvariantViolation(`a batch of epoch ${epoch} behind an entry of epoch ${this.#epochApplied}`);
+      throw new InvariantViolation(
+        `cannot create a batch in epoch ${epoch} after applying an entry of epoch ${this.#epochApplied}`,
+      );
     let size = 0;
     let count = 0;
     for (const pending of this.#waiting) {

@@ -39,7 +39,11 @@ for (const snapshotEntries of [3, 10_000]) {
 
     await cluster.start(leader);
     const restarted = cluster.replica(leader);
-    assert.equal(restarted.keyspace.auth.isEnabled, false, "its state has caught up already: this test shows nothing");
+    assert.equal(
+      restarted.keyspace.auth.isEnabled,
+      false,
+      "test precondition: the keyspace must not have caught up yet",
+    );
     assert.deepEqual(
       [restarted.auth.isEnabled, restarted.auth.secret, restarted.auth.isRoot("root")],
       [true, "s", true],

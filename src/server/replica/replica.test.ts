@@ -104,7 +104,7 @@ test("a member starts from its snapshot and the log behind it", async () => {
   for (let i = 0; i < 35; i++) await cluster.run(leader, put(`k${i}`, `v${i}`));
   const { disk } = cluster.member(leader);
   assert((disk.snapshot?.meta.index ?? 0) >= 20, "no snapshot was taken");
-  assert((disk.entries[0]?.index ?? 0) > 10, "the log was not cut");
+  assert((disk.entries[0]?.index ?? 0) > 10, "the log was not truncated");
   cluster.crash(leader);
   await cluster.start(leader);
   await cluster.leader();

@@ -51,7 +51,7 @@ function setup(): Fixture {
   });
   const finishOpen: Fixture["finishOpen"] = (reader) => {
     const next = waiting.shift();
-    assert.ok(next !== undefined, "nothing is being opened");
+    assert.ok(next !== undefined, "no openSnapshot call is pending");
     if (reader instanceof Error) next.reject(reader);
     else next.resolve(reader);
   };
@@ -96,7 +96,11 @@ test("a stop while the snapshot is being opened ends the transfer and closes the
   assert.equal(await started, true);
   await nextIteration();
   assert.deepEqual([late.closed, frames.count, sender.isSendingTo(2n)], [1, 0, false]);
-  assert.deepEqual(sent, [{ to: 2n, index: 5, ok: false }], "who leads again by now must not wait for it");
+  assert.deepEqual(
+    sent,
+    [{ to: 2n, index: 5, ok: false }],
+    "the failure must be reported, or a re-elected leader would keep waiting for the transfer",
+  );
 });
 
 test("a read that fails because its transfer is over keeps nobody from the next one", async () => {
@@ -143,5 +147,5 @@ test("a link that takes longer for a chunk than an acknowledgement is waited for
     await nextIteration();
   }
   assert.deepEqual(sent, [{ to: 2n, index: 7, ok: true }]);
-  assert.ok(frames.count < 1.5 * chunks, `${frames.count} chunks were sent in place of ${chunks}`);
+  assert.ok(frames.count < 1.5 * chunks, `${frames.count} chunks were sent instead of ${chunks}`);
 });

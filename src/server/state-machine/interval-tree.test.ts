@@ -57,7 +57,7 @@ test("a stab among 100,000 intervals looks at a few dozen nodes", () => {
     const found: number[] = [];
     const visited = tree.stab(name(2 * n), (item) => found.push(item.name));
     assert.deepEqual(found, [n]);
-    assert.ok(visited <= 2 * Math.ceil(Math.log2(count)) + 2, `looked at ${visited} nodes`);
-    assert.ok(tree.stab(name(2 * n + 1), () => assert.fail("nothing is there")) <= 40);
+    assert.ok(visited <= 2 * Math.ceil(Math.log2(count)) + 2, `visited ${visited} nodes`);
+    assert.ok(tree.stab(name(2 * n + 1), () => assert.fail("no interval contains this key")) <= 40);
   }
 });

@@ -118,7 +118,7 @@ test("a pile-up of leases is spread at a promotion, and none is brought forward"
     for (const id of lessor.expired(now, 1_000)) {
       lessor.revoked(id);
       times.push(now);
-      assert.ok(now >= 1_000 * (leases[Number(id) - 1]?.ttl ?? 0), `lease ${id} expired before its time`);
+      assert.ok(now >= 1_000 * (leases[Number(id) - 1]?.ttl ?? 0), `lease ${id} expired early`);
     }
   }
   assert.equal(times.length, 400);
@@ -156,13 +156,13 @@ test("the order to forget a checkpoint stands until it is applied, and comes aga
   assert.deepEqual(lessor.checkpoints(1_000), reset);
   assert.equal(lessor.renew(2n, 1_010), 3_600);
   assert.equal(lessor.isCheckpointStale(2n), true, "the second renewal is not durable either");
-  assert.deepEqual(lessor.checkpoints(1_010), [], "not once a tick, however often it is renewed");
+  assert.deepEqual(lessor.checkpoints(1_010), [], "another renewal does not repeat the reset early");
   assert.equal(lessor.nextDeadline, 4_000);
   assert.deepEqual(lessor.checkpoints(3_999), []);
   assert.deepEqual(lessor.checkpoints(4_000), reset);
   lessor.checkpointed(2n, 0, 4_100);
   assert.equal(lessor.isCheckpointStale(2n), false);
-  assert.deepEqual(lessor.checkpoints(304_099), [], "the next one is an ordinary one, an interval later");
+  assert.deepEqual(lessor.checkpoints(304_099), [], "the next checkpoint is a regular one, one interval later");
   assert.deepEqual(lessor.checkpoints(304_100), [{ id: 2n, remainingTtl: 3_297 }]);
 });
 

@@ -90,7 +90,7 @@ export class BlockWriter {
   /** A whole number from 0 to 2^53 - 1. */
   number(value: number): void {
     if (!(Number.isSafeInteger(value) && value >= 0))
-      throw new InvariantViolation(`snapshot: ${value} is no whole number below 2^53`);
+      throw new InvariantViolation(`snapshot: ${value} is not a non-negative integer below 2^53`);
     this.#reserve(10);
     this.#number(value);
   }

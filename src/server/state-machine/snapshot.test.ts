@@ -155,7 +155,7 @@ test("any damage is refused with an error, or gives a keyspace that works; nothi
     { numRuns: 500 },
   );
   // About a fifth; most bytes are values.
-  assert.ok(rejected > 20, `${rejected} refused`);
+  assert.ok(rejected > 20, `${rejected} rejected`);
 });
 
 test("a revision without changes, or more revisions than changes, is refused", () => {

@@ -117,24 +117,27 @@ export function checkNode(
   depths: Set<number>,
   isRoot: boolean,
 ): number {
-  if (sizeOf(node) > MAX_FANOUT) throw new InvariantViolation(`tree: a node of ${sizeOf(node)}`);
+  if (sizeOf(node) > MAX_FANOUT) throw new InvariantViolation(`tree: an oversized node of size ${sizeOf(node)}`);
   if (node.leaf) {
     depths.add(depth);
     let live = 0;
     for (const [i, record] of node.records.entries()) {
       const previous = node.records[i - 1];
-      assert(previous === undefined || previous.key < record.key, "tree: a leaf out of order");
-      assert(node.keys[i] === record.key, "tree: a leaf's keys are not those of its records");
+      assert(previous === undefined || previous.key < record.key, "tree: a leaf's records are out of order");
+      assert(node.keys[i] === record.key, "tree: a leaf's keys do not match its records");
       assert(record.key >= from && (to === null || record.key < to), "tree: a key on the wrong side of a separator");
       if (!record.deleted) live++;
     }
     if (live !== node.live)
-      throw new InvariantViolation(`tree: a leaf counts ${node.live} living records and has ${live}`);
-    assert(node.keys.length === node.records.length, "tree: a leaf with more keys than records, or fewer");
+      throw new InvariantViolation(`tree: a leaf counts ${node.live} live records but has ${live}`);
+    assert(node.keys.length === node.records.length, "tree: a leaf has different numbers of keys and records");
     assert(isRoot || node.records.length > 0, "tree: an empty leaf");
     return node.records.length;
   }
-  assert(node.separators.length === node.children.length - 1, "tree: separators do not fit the children");
+  assert(
+    node.separators.length === node.children.length - 1,
+    "tree: the number of separators does not match the number of children",
+  );
   assert(node.children.length > 1, "tree: an inner node with one child");
   let size = 0;
   let live = 0;
@@ -143,6 +146,6 @@ export function checkNode(
     live += child.live;
   }
   if (live !== node.live)
-    throw new InvariantViolation(`tree: an inner node counts ${node.live} living records and has ${live}`);
+    throw new InvariantViolation(`tree: an inner node counts ${node.live} live records but has ${live}`);
   return size;
 }

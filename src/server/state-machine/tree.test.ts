@@ -260,7 +260,7 @@ test("dead subtrees are not looked into: a queue's consumed head does not slow d
   assert.equal(collect((visit) => tree.visit("", null, true, visit)).length, 10);
   assert.equal(collect((visit) => tree.visitDescending("", "019992", true, visit)).length, 2);
   assert.equal(tree.count("", "019992"), 2);
-  assert.ok(recordReads < 200, `looked at ${recordReads} records`);
+  assert.ok(recordReads < 200, `read ${recordReads} records`);
 });
 
 test("a tree that only grew at its end can be emptied from its end, whatever its size", () => {

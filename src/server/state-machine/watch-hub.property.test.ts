@@ -51,7 +51,11 @@ test("every watcher sees exactly its changes from its start on, in order, or is 
             client.seen,
             wanted.map((record) => `${record.deleted ? "delete" : "put"} ${record.key}@${record.modRevision}`),
           );
-          if (client.ended) assert.ok(upTo < (client.compactedAt ?? 0), "ended though it had all it needs");
+          if (client.ended)
+            assert.ok(
+              upTo < (client.compactedAt ?? 0),
+              "the watcher ended although its next revision was not compacted",
+            );
           for (const { kv, prevKv } of client.received) {
             if (!watcher.request.prevKv) assert.equal(prevKv, null);
             else if (prevKv !== null) assert.ok(prevKv.key === kv.key && prevKv.modRevision < kv.modRevision);
@@ -59,7 +63,7 @@ test("every watcher sees exactly its changes from its start on, in order, or is 
           }
         }
         assert.equal(hub.size, watchers.filter(({ client, cancelled }) => !client.ended && !cancelled).length);
-        assert.ok(!hub.hasWork || woken, "work to do, and nobody was woken for it");
+        assert.ok(!hub.hasWork || woken, "the hub has work but did not call wake");
       };
 
       for (const each of steps) {
@@ -123,7 +127,7 @@ test("every watcher sees exactly its changes from its start on, in order, or is 
       check();
       for (const { watcher, client, cancelled } of watchers) {
         if (!client.ended && !cancelled)
-          assert.ok(watcher.nextRevision > history.revision, "never came to the present");
+          assert.ok(watcher.nextRevision > history.revision, "the watcher never caught up");
       }
     }),
     { numRuns: 400 },

@@ -222,7 +222,7 @@ test("a put among a million watchers looks at a few dozen places", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const silent: WatchSink = {
-    events: () => assert.fail("told of a key it does not watch"),
+    events: () => assert.fail("received an event for an unwatched key"),
     compacted: () => assert.fail("nothing is compacted"),
   };
   const name = (n: number): string => `key/${String(n).padStart(8, "0")}`;
@@ -274,13 +274,13 @@ test("who lags does not pay for all others that watch the same key, and neither 
   hub.watch(request("a", "", 2), alone);
   while (hub.catchUp(1_000));
   assert.equal(alone.received.length, 1_000);
-  assert.ok(hub.counters.lookups < 10_000, `${hub.counters.lookups} lookups for one that lags`);
+  assert.ok(hub.counters.lookups < 10_000, `${hub.counters.lookups} lookups for one lagging watcher`);
 
   const many = Array.from({ length: 100 }, () => new Client());
   for (const client of many) hub.watch(request("a", "", 2), client);
   const { changes } = hub.counters;
   hub.catchUp(1_000);
-  assert.ok(hub.counters.changes - changes < 10, "a slice of work is as long as it is to be");
+  assert.ok(hub.counters.changes - changes < 10, "catchUp stays within its work limit");
   while (hub.catchUp(100_000));
   for (const { received } of many) assert.equal(received.length, 1_000);
 });

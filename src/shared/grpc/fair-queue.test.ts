@@ -39,7 +39,11 @@ test("connections take turns, and all together have a slice of each turn of the 
   for (let n = 0; n < 7; n++) add(greedy, `greedy ${n}`);
   add(modest, "modest 0");
   add(modest, "modest 1");
-  assert.deepEqual(log.splice(0), ["greedy 0", "greedy 1", "greedy 2"], "for these there is time at once");
+  assert.deepEqual(
+    log.splice(0),
+    ["greedy 0", "greedy 1", "greedy 2"],
+    "the first items fit in the slice and run immediately",
+  );
   clock.runImmediates();
   assert.deepEqual(log.splice(0), ["greedy 3", "modest 0", "greedy 4"]);
   clock.runImmediates();

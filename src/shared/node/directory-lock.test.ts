@@ -60,7 +60,7 @@ test("another process is refused while the owner lives, also when it is stopped;
   await once(child, "exit");
   assert.equal(fs.readdirSync(directory).length, 1, "a killed process leaves its socket behind");
   const lock = await lockDirectory(directory);
-  assert.equal(fs.readdirSync(directory).length, 1, "what the dead owner left was removed");
+  assert.equal(fs.readdirSync(directory).length, 1, "the dead owner's socket was removed");
   await lock.release();
 });
 

@@ -88,11 +88,11 @@ export class Writer {
   varint(value: number): void {
     if (value >= 0 && value < TWO_32) {
       // A fraction would be lost in the shifts.
-      if (!Number.isInteger(value)) assert(false, `varint: ${value} is no whole number`);
+      if (!Number.isInteger(value)) assert(false, `varint: ${value} is not an integer`);
       this.#unsigned32(value);
       return;
     }
-    if (!Number.isSafeInteger(value)) assert(false, `varint: ${value} is no whole number below 2^53`);
+    if (!Number.isSafeInteger(value)) assert(false, `varint: ${value} is not a safe integer`);
     this.#unsigned64(value >>> 0, Math.floor(value / TWO_32) >>> 0);
   }
 

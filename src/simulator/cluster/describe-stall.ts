@@ -5,7 +5,7 @@ import type { World } from "./world/world.ts";
 
 export function describeStall(world: World): string[] {
   const { truth: reference } = world.observer;
-  const leader = world.leader?.name ?? "nobody";
+  const leader = world.leader?.name ?? "no member";
   return [
     `committed up to ${reference.index}, revision ${reference.keyspace.revision}; ${leader} leads`,
     ...world.members.map((member) => `${member.name}: ${describe(member)}`),
@@ -14,7 +14,7 @@ export function describeStall(world: World): string[] {
 
 function describe(member: WorldMember): string {
   const { state, replica } = member;
-  const parts: string[] = [member.paused ? `${state}, standing still` : state];
+  const parts: string[] = [member.paused ? `${state}, paused` : state];
   if (replica === null) return parts[0] ?? state;
   const { engine, pending, diskFull, connected, leaderlessMs } = replica.status();
   const { role, epoch, commit, applied, lastIndex, durableIndex, membership } = engine;
@@ -31,10 +31,10 @@ function describe(member: WorldMember): string {
   if (engine.untrusted) parts.push("untrusted");
   if (engine.diskStalled) parts.push("disk stalled");
   if (diskFull) parts.push("disk full");
-  if (engine.transferee !== 0n) parts.push(`handing over to ${engine.transferee.toString(16)}`);
+  if (engine.transferee !== 0n) parts.push(`transferring leadership to ${engine.transferee.toString(16)}`);
   for (const [id, peer] of engine.peers) {
     parts.push(
-      `${id.toString(16)}: ${peer.state}, match ${peer.match}, next ${peer.next}${peer.active ? "" : ", silent"}`,
+      `${id.toString(16)}: ${peer.state}, match ${peer.match}, next ${peer.next}${peer.active ? "" : ", inactive"}`,
     );
   }
   return parts.join("; ");

@@ -64,7 +64,7 @@ export class Liveness {
       world.later(BOUND_MS / 2, () => this.#workload.stop());
       await this.#expectWithinBound(
         () => probes.every(({ done }) => done),
-        "a healthy quorum answers",
+        "a healthy quorum responds",
         () => probes.filter(({ done }) => !done).map(({ description, status }) => `${description}: ${status}`),
       );
     }
@@ -77,14 +77,14 @@ export class Liveness {
     if (world.violation !== null) return;
     await this.#expectWithinBound(
       () => this.#hasConverged(),
-      "all members agree in the end",
+      "all members converge",
       () => [],
     );
     if (world.violation !== null) return;
     this.#stopUnjoinedMembers();
     await this.#expectWithinBound(
       () => this.#describeLaggingWatchers().length === 0,
-      "watchers are told everything",
+      "watchers receive all events",
       () => this.#describeLaggingWatchers(),
     );
   }
@@ -189,7 +189,7 @@ export class Liveness {
   #startProbe(member: WorldMember, description: string, request: (id: number) => ClientRequest): Probe {
     const world = this.#world;
     const caller = this.#workload.caller();
-    const probe = { description, status: "no answer yet", done: false };
+    const probe = { description, status: "no response yet", done: false };
     caller.pin(
       new ClientLink({ timeline: world.timeline, random: this.#random, member, minDelayMs: 0.1, maxDelayMs: 1 }),
     );
@@ -212,7 +212,7 @@ export class Liveness {
       const { watch, revision } = progress;
       const missing = changes.findLast((change) => change.events.some((event) => isWatched(event, watch)));
       if (missing === undefined || missing.revision <= revision) return [];
-      return [`watcher ${at} at ${watch.member} was told up to ${revision}, not of ${missing.revision}`];
+      return [`watcher ${at} at ${watch.member} has received up to revision ${revision}, but not ${missing.revision}`];
     });
   }
 

@@ -42,7 +42,7 @@ async function run(seed: number, durationMs: number, faults: readonly Fault[], m
   const cluster = { ...plan.cluster, electionMs: 300, heartbeatMs: 30, priorities: false };
   const result = await runPlan({ ...plan, cluster, workload: lightWorkload, faults }, KEPT_LINES);
   assert.equal(result.failure, null, `seed ${seed}: ${result.failure?.property}\n${result.failure?.message}`);
-  for (const { kind } of faults) assert.ok(result.faults.has(kind), `seed ${seed}: no ${kind} took place`);
+  for (const { kind } of faults) assert.ok(result.faults.has(kind), `seed ${seed}: no ${kind} fault occurred`);
   return result;
 }
 
@@ -51,7 +51,7 @@ function assertTraceMatches({ trace, seed }: SeedResult, patterns: readonly RegE
   let at = 0;
   for (const pattern of patterns) {
     const found = trace.slice(at).findIndex((line) => pattern.test(line));
-    assert.ok(found >= 0, `seed ${seed}: nothing like ${pattern} behind line ${at} of the trace`);
+    assert.ok(found >= 0, `seed ${seed}: no match for ${pattern} after line ${at} of the trace`);
     at += found + 1;
   }
 }
@@ -77,7 +77,7 @@ suite("found by the simulator", () => {
         /m2 +is killed/,
         /operator +promote m3: done/,
         /m3 +leads epoch/,
-        /m2 +starts, life 2/,
+        /m2 +starts, incarnation 2/,
       ]);
     }
   });
@@ -91,7 +91,7 @@ suite("found by the simulator", () => {
       ]);
       assertTraceMatches(result, [
         /operator +remove m2: done/,
-        /m2 +starts, life 2/,
+        /m2 +starts, incarnation 2/,
         /m2 +ends: member \w+ was removed from the cluster \(reported by member \w+\)/,
       ]);
     }

@@ -46,7 +46,11 @@ suite("a test cluster", () => {
     assert.equal(await cluster.play(other.lock("job").tryAcquire()), null);
     cluster.program(dead).kill();
     await cluster.advance(59_000);
-    assert.equal(await cluster.play(other.lock("job").tryAcquire()), null, "not before its time is over");
+    assert.equal(
+      await cluster.play(other.lock("job").tryAcquire()),
+      null,
+      "the lock must not be released before the TTL has elapsed",
+    );
     await cluster.advance(10_000);
     assert.ok((await cluster.play(other.lock("job").tryAcquire()))?.held);
   });

@@ -31,7 +31,7 @@ export class Dial implements Action {
   readonly #options: DialOptions;
   #resolve!: (connection: Connection) => void;
   #reject!: (error: Error) => void;
-  #state: "asking" | "answering" | "waiting" | "over" = "asking";
+  #state: "syn" | "reply" | "waiting" | "done" = "syn";
   /** Who answers; null: the system, that nobody listens. */
   #listener: VirtualListener | null = null;
   #retryMs = FIRST_RETRY_MS;
@@ -47,7 +47,7 @@ export class Dial implements Action {
     this.#deadline = system.timeline.at(system.timeline.now + timeoutMs, () =>
       process.enter(() => {
         const endpoint = `${address.host}:${address.port}`;
-        this.#fail("ETIMEDOUT", `no answer from ${endpoint} within ${timeoutMs} ms`);
+        this.#fail("ETIMEDOUT", `no response from ${endpoint} within ${timeoutMs} ms`);
       }),
     );
     this.#sendSyn();
@@ -57,24 +57,24 @@ export class Dial implements Action {
     const { process, to, from, forward, reverse } = this.#options;
     if (!process.alive) return;
     switch (this.#state) {
-      case "over":
+      case "done":
         return;
       case "waiting":
         return this.#sendSyn();
-      case "asking":
+      case "syn":
         if (forward.blocked || reverse.blocked || !to.up) return this.#scheduleRetry();
         this.#listener = to.listenerAt(this.#options.address.port, from === to);
-        this.#state = "answering";
+        this.#state = "reply";
         reverse.send(this);
         return;
-      case "answering":
+      case "reply":
         if (reverse.blocked) return this.#scheduleRetry();
         process.enter(() => this.#handleReply());
     }
   }
 
   #sendSyn(): void {
-    this.#state = "asking";
+    this.#state = "syn";
     if (this.#options.forward.blocked) this.#scheduleRetry();
     else this.#options.forward.send(this);
   }
@@ -87,12 +87,12 @@ export class Dial implements Action {
   }
 
   #handleReply(): void {
-    if (this.#state === "over") return;
+    if (this.#state === "done") return;
     const { system, from, to, forward, reverse, process, address } = this.#options;
     const listener = this.#listener;
     const endpoint = `${address.host}:${address.port}`;
-    if (listener === null) return this.#fail("ECONNREFUSED", `nobody listens on ${endpoint}`);
-    this.#state = "over";
+    if (listener === null) return this.#fail("ECONNREFUSED", `nothing is listening on ${endpoint}`);
+    this.#state = "done";
     this.#deadline.cancel();
     const near = new VirtualConnection({ system, host: from, process, remote: endpoint });
     const far = new VirtualConnection({
@@ -109,8 +109,8 @@ export class Dial implements Action {
   }
 
   #fail(code: string, message: string): void {
-    if (this.#state === "over") return;
-    this.#state = "over";
+    if (this.#state === "done") return;
+    this.#state = "done";
     this.#deadline.cancel();
     this.#reject(Object.assign(new Error(`${code}: ${message}`), { code }));
   }

@@ -149,7 +149,7 @@ test("a kill leaves what was written, also when it was not synced, and of what w
     await sim.timeline.run(1000);
     assert.equal(settled, 0);
     const content = text(machine.disk.contentOf("file"));
-    assert.equal(content, "before".padEnd(size, "x"), "what had not happened at the kill never does");
+    assert.equal(content, "before".padEnd(size, "x"), "the file must not change after the kill");
     assert.deepEqual(await sim.until(next.disk.list("/")), ["file"]);
     sizes.add(size - 6);
   }

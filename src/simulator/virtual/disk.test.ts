@@ -161,7 +161,7 @@ test("operations take the time that is set, and overtake each other", async () =
   const write = await timed(() => file.write([bytes("x")], 0));
   assert.ok(write >= 2 && write < 3);
   assert.equal(await timed(() => file.sync()), 10);
-  assert.equal(await timed(() => file.writeAndSync([bytes("x")], 0)), 10, "a small batch is written in the call");
+  assert.equal(await timed(() => file.writeAndSync([bytes("x")], 0)), 10, "a small batch is written synchronously");
   const large = await timed(() => file.writeAndSync([new Uint8Array(100_000)], 0));
   assert.ok(large >= 12 && large < 13);
   const orders = new Set<string>();
@@ -225,11 +225,11 @@ test("a failed operation rejects with EIO, and a failed sync has lost what was n
   assert.deepEqual(failed, ["write file", "sync file"]);
   virtualDisk.fails = () => false;
   await until(file.sync());
-  assert.equal(virtualDisk.contentOf("file")[0], 2, "the page cache has it still");
+  assert.equal(virtualDisk.contentOf("file")[0], 2, "the data is still in the page cache");
   machine.crash();
   assert.ok(
     virtualDisk.contentOf("file").every((byte) => byte === 1),
-    "the sync behind the failed one had nothing to do",
+    "the sync after the failed one must not have written anything",
   );
 });
 

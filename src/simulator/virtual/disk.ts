@@ -101,7 +101,7 @@ export class VirtualDisk {
     let directory = this.#root;
     for (const part of names) {
       const found = directory.get(part);
-      assert(found === undefined || found instanceof Directory, `${path} leads through a file: ${part}`);
+      assert(found === undefined || found instanceof Directory, `${path} is invalid: ${part} is not a directory`);
       const next = found ?? new Directory(childPath(directory, part));
       directory.place(part, next);
       directory = next;
@@ -190,7 +190,7 @@ export class VirtualDisk {
     let directory = this.#root;
     for (const name of split(path)) {
       const found = directory.get(name);
-      if (found instanceof Inode) throw diskFault("ENOTDIR", `${found.path} is no directory`);
+      if (found instanceof Inode) throw diskFault("ENOTDIR", `${found.path} is not a directory`);
       const next = found ?? new Directory(childPath(directory, name));
       if (found === undefined) directory.add(name, next);
       directory = next;
@@ -208,7 +208,7 @@ export class VirtualDisk {
     const replaced = target.directory.get(target.name);
     if (replaced === node) return;
     if (replaced instanceof Directory || (replaced !== undefined && node instanceof Directory)) {
-      throw diskFault("EISDIR", `${to} is in the way of ${from}`);
+      throw diskFault("EISDIR", `cannot replace ${to} with ${from}: one of them is a directory`);
     }
     if (replaced !== undefined) this.#unlink(replaced);
     source.directory.rename(source.name, target.name);
@@ -262,7 +262,7 @@ export class VirtualDisk {
 
   #directory(path: string): Directory {
     const node = this.#find(split(path));
-    if (node instanceof Inode) throw diskFault("ENOTDIR", `${path} is no directory`);
+    if (node instanceof Inode) throw diskFault("ENOTDIR", `${path} is not a directory`);
     if (node === undefined) throw diskFault("ENOENT", `there is no directory ${path}`);
     return node;
   }
@@ -290,7 +290,7 @@ export class VirtualDisk {
 /** @throws DiskError for a path that climbs up: nothing here needs one. */
 function split(path: string): string[] {
   const names = pathComponents(path);
-  if (names.includes("..")) throw diskFault("EINVAL", `${path} climbs up: name the place from the root`);
+  if (names.includes("..")) throw diskFault("EINVAL", `${path} contains "..": give the path from the root`);
   return names;
 }
 

@@ -134,7 +134,7 @@ export class VirtualFile implements DiskFile {
   /** @throws DiskError if this is no offset or size. */
   #checkOffset(bytes: number): number {
     if (Number.isSafeInteger(bytes) && bytes >= 0) return bytes;
-    throw diskFault("EINVAL", `${this.path} has no place ${bytes}: give whole bytes from its start`);
+    throw diskFault("EINVAL", `${this.path}: invalid offset or size ${bytes}; use a non-negative integer`);
   }
 
   #requireOpen(): Inode {

@@ -41,7 +41,7 @@ export class VirtualHost implements ConnectionHost {
   listen(address: Address, process: VirtualProcess, accept: (connection: Connection) => void): VirtualListener {
     const port = address.port === 0 ? this.allocatePort() : address.port;
     if (address.host !== this.name && !isLoopback(address.host) && !WILDCARD.has(address.host)) {
-      const error = new Error(`EADDRNOTAVAIL: ${address.host} is no name of the host ${this.name}`);
+      const error = new Error(`EADDRNOTAVAIL: ${address.host} is not an address of host ${this.name}`);
       throw Object.assign(error, { code: "EADDRNOTAVAIL" });
     }
     if (this.#listeners.has(port)) {

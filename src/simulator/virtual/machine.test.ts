@@ -93,7 +93,7 @@ test("a machine has one process at a time; killing what is dead and crashing wha
   machine.kill();
   machine.crash();
   const { process, clock } = sim.boot(machine);
-  assert.throws(() => sim.boot(machine), /a process runs on a/);
+  assert.throws(() => sim.boot(machine), /a process is already running on a/);
   assert.equal(machine.process, process);
   let fired = 0;
   clock.after(10, () => fired++);

@@ -84,7 +84,7 @@ export class VirtualMachine {
 
   /** Starts a process: a clock from 0, chance of its own, the disk as it was left, no connections. */
   boot(logger: Logger): { environment: Environment; process: VirtualProcess } {
-    assert(this.process === null, `a process runs on ${this.name}: kill it before the next starts`);
+    assert(this.process === null, `a process is already running on ${this.name}: kill it before starting another`);
     const process = new VirtualProcess(this.#timeline);
     this.#process = process;
     const environment: Environment = {

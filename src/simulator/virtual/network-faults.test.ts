@@ -26,7 +26,7 @@ test("whatever happens to a connection, what arrives is the beginning of what wa
     "block back",
     "unblock back",
     "reset",
-    "forget",
+    "blackhole",
     "kill",
     "crash",
     "boot",
@@ -48,7 +48,7 @@ test("whatever happens to a connection, what arrives is the beginning of what wa
       const received: Uint8Array[] = [];
       let closes = 0;
       far.onData((chunk) => {
-        assert.equal(closes, 0, "nothing comes behind the close");
+        assert.equal(closes, 0, "no data may arrive after the close");
         received.push(chunk);
       });
       far.onClose(() => closes++);
@@ -62,7 +62,7 @@ test("whatever happens to a connection, what arrives is the beginning of what wa
         else if (action === "block back") sim.network.block("b", "a");
         else if (action === "unblock back") sim.network.unblock("b", "a");
         else if (action === "reset") sim.network.reset("a", "b");
-        else if (action === "forget") sim.network.blackhole("a", "b");
+        else if (action === "blackhole") sim.network.blackhole("a", "b");
         else if (action === "destroy" && size < 1000) near.destroy();
         else if (action === "kill") machines[to].kill();
         else if (action === "crash") machines[to].crash();
@@ -73,7 +73,10 @@ test("whatever happens to a connection, what arrives is the beginning of what wa
       await sim.timeline.run(1000);
       const all = Buffer.concat(sent);
       const arrived = Buffer.concat(received);
-      assert.ok(arrived.equals(all.subarray(0, arrived.length)), `${arrived.length} bytes are no beginning`);
+      assert.ok(
+        arrived.equals(all.subarray(0, arrived.length)),
+        `the ${arrived.length} bytes received are not a prefix of the bytes sent`,
+      );
       assert.ok(closes <= 1);
     }),
     { numRuns: 300 },
@@ -101,13 +104,13 @@ test("a blocked way holds bytes up; they arrive when it opens, and the other way
 
 test("bytes on their way when it is blocked are held up too", async () => {
   const { sim, near, seen } = await recordedPair();
-  near.write([bytes("under way")]);
+  near.write([bytes("in flight")]);
   sim.network.block("a", "b");
   await sim.timeline.run(1000);
   assert.deepEqual(seen, []);
   sim.network.heal("a", "b");
   await sim.timeline.run(1000);
-  assert.deepEqual(seen, ["far under way"]);
+  assert.deepEqual(seen, ["far in flight"]);
 });
 
 test("a way blocked twice is open when both were taken back, or healed once", async () => {
@@ -138,7 +141,7 @@ test("a sender gives up when its bytes get no answer for too long; the other end
   assert.deepEqual(seen, ["near ETIMEDOUT"]);
   sim.network.unblock("a", "b");
   await sim.timeline.run(60_000);
-  assert.deepEqual(seen, ["near ETIMEDOUT"], "what was given up does not arrive");
+  assert.deepEqual(seen, ["near ETIMEDOUT"], "data that timed out must not arrive");
   far.write([bytes("anyone there?")]);
   await sim.timeline.run(10);
   assert.deepEqual(seen, ["near ETIMEDOUT", "far ECONNRESET"]);
@@ -267,7 +270,7 @@ test("a write may reset its connection, and all of two hosts may be reset from o
   near.write([bytes("fine")]);
   await sim.timeline.run(10);
   far.write([bytes("resets")]);
-  assert.deepEqual(seen, ["far fine"], "never told from within write");
+  assert.deepEqual(seen, ["far fine"], "the close handler must not be called from within write");
   await sim.timeline.run(10);
   assert.deepEqual(seen, ["far fine", "far ECONNRESET", "near ECONNRESET"]);
   const next = await recordedPair();
@@ -313,7 +316,7 @@ test("a machine that lost power answers nothing; started again it resets what it
   const { sim, far, machines, seen } = await recordedPair();
   machines.a.crash();
   await sim.timeline.run(60_000);
-  assert.deepEqual(seen, [], "an idle end learns nothing");
+  assert.deepEqual(seen, [], "an idle peer is not notified");
   far.write([bytes("hello?")]);
   await sim.timeline.run(5000);
   assert.deepEqual(seen, []);
@@ -364,7 +367,7 @@ test("a paused process's system goes on: connections come up, bytes pile up to w
   a.process.pause();
   near.write([new Uint8Array(100_000)]);
   await sim.timeline.run(100);
-  assert.equal(received, 265_536, "a paused sender's system sends what it took, no more");
+  assert.equal(received, 265_536, "a paused sender's kernel sends only the data that it has already accepted");
   a.process.resume();
   await sim.timeline.run(100);
   assert.equal(received, 300_000);

@@ -42,9 +42,12 @@ test("bytes arrive in order and unchanged, however they are cut, joined, delayed
       }
       pair.far.resume();
       await pair.sim.timeline.run(60_000);
-      assert.equal(last, 0, "drain is told when all was taken");
+      assert.equal(last, 0, "the drain handler is called once the queue is empty");
       assert.equal(pair.near.write([]), 0);
-      assert.ok(Buffer.concat(received).equals(Buffer.concat(sent)), "a diff of this size helps nobody");
+      assert.ok(
+        Buffer.concat(received).equals(Buffer.concat(sent)),
+        "the received bytes differ from the sent bytes (diff omitted because of its size)",
+      );
     }),
     { numRuns: 150 },
   );
@@ -95,7 +98,7 @@ test("a paused receiver makes the sender's queue grow; resume lets it run empty"
     received += chunk.length;
   });
   far.pause();
-  assert.equal(near.write([new Uint8Array(40_000)]), 0, "the system takes what fits");
+  assert.equal(near.write([new Uint8Array(40_000)]), 0, "the kernel accepts a write that fits in its buffer");
   assert.equal(near.write([new Uint8Array(40_000)]), 80_000 - 65_536);
   assert.equal(near.write([new Uint8Array(100_000)]), 180_000 - 65_536);
   await sim.timeline.run(1000);
@@ -120,7 +123,7 @@ test("data that comes before its handler waits for it, and a handler may pause b
     far.pause();
   });
   await sim.timeline.run(10);
-  assert.deepEqual(sizes, [60_000], "one read takes what is there, up to 64 KiB");
+  assert.deepEqual(sizes, [60_000], "one read returns all buffered data, up to 64 KiB");
   near.write([new Uint8Array(10_000)]);
   await sim.timeline.run(10);
   assert.equal(sizes.length, 1);
@@ -140,7 +143,7 @@ test("close is told once on both ends, behind the data, with the reason where th
   const seen: string[] = [];
   far.onData((chunk) => seen.push(text(chunk)));
   far.onClose((reason) => seen.push(reason?.message ?? "no reason"));
-  near.onData(() => assert.fail("no data behind the close"));
+  near.onData(() => assert.fail("no data may arrive after the close"));
   near.write([bytes("last words")]);
   far.write([bytes("too late")]);
   near.destroy(new Error("had enough"));
@@ -149,7 +152,7 @@ test("close is told once on both ends, behind the data, with the reason where th
   await sim.timeline.run(100);
   assert.deepEqual(seen, ["last words", "no reason"]);
   const late = recordCloses(near);
-  assert.deepEqual(late, [], "never from within onClose");
+  assert.deepEqual(late, [], "the handler must not be called from within onClose");
   await sim.timeline.run(1);
   assert.deepEqual(late, ["had enough"]);
   assert.equal(far.write([bytes("x")]), 0);
@@ -195,7 +198,7 @@ test("addresses: free ports, ports in use, refused connections, unknown hosts, l
   await assert.rejects(a.network.listen(first.address, ignore), { code: "EADDRINUSE" });
   await assert.rejects(b.network.listen(first.address, ignore), {
     code: "EADDRNOTAVAIL",
-    message: /a is no name of .* b/,
+    message: /a is not an address of host b/,
   });
   await b.network.listen({ host: "0.0.0.0", port: first.address.port }, ignore);
   await assert.rejects(sim.until(b.network.connect({ host: "a", port: 1 }, 1000)), { code: "ECONNREFUSED" });
@@ -203,11 +206,11 @@ test("addresses: free ports, ports in use, refused connections, unknown hosts, l
   await a.network.listen({ host: "127.0.0.1", port: 7 }, ignore);
   const before = sim.timeline.now;
   const own = await sim.until(a.network.connect({ host: "localhost", port: 7 }, 1000));
-  assert.equal(sim.timeline.now, before, "to itself a host has no way to go");
+  assert.equal(sim.timeline.now, before, "a loopback connection has no delay");
   assert.equal(own.remote, "localhost:7");
   await assert.rejects(sim.until(b.network.connect({ host: "a", port: 7 }, 1000)), { code: "ECONNREFUSED" });
   assert.ok(await sim.until(b.network.connect(first.address, 1000)));
-  assert.throws(() => sim.machine("localhost"), /no name for a host/);
+  assert.throws(() => sim.machine("localhost"), /not a valid host name/);
 });
 
 test("a listener that closes ends the connections it accepted, and frees its port", async () => {

@@ -53,7 +53,10 @@ export class VirtualNetwork implements PipeSystem {
   host(name: string): VirtualHost {
     let host = this.#hosts.get(name);
     if (host === undefined) {
-      assert(name !== "" && !isLoopback(name), `"${name}" is no name for a host: every host reaches itself by it`);
+      assert(
+        name !== "" && !isLoopback(name),
+        `"${name}" is not a valid host name: it must not be empty or a loopback name`,
+      );
       host = new VirtualHost(name);
       this.#hosts.set(name, host);
     }

@@ -21,7 +21,7 @@ test("a paused process hears later what came, in order, and what comes meanwhile
   assert.deepEqual(seen, ["0"]);
   process.resume();
   enter("3");
-  assert.deepEqual(seen, ["0"], "what is resumed is heard in events of its own");
+  assert.deepEqual(seen, ["0"], "queued callbacks run in later timeline events");
   timeline.at(0, () => enter("4"));
   await timeline.run(1);
   assert.deepEqual(seen, ["0", "1", "2", "3", "4"]);

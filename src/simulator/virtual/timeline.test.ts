@@ -119,7 +119,7 @@ test("bad times and overlapping runs are refused with what is wrong", async () =
   assert.throws(() => timeline.at(Number.NaN, () => {}), /NaN/);
   await assert.rejects(timeline.run(-1), /-1 ms/);
   const run = timeline.run(1);
-  await assert.rejects(timeline.run(1), /runs already/);
+  await assert.rejects(timeline.run(1), /already running/);
   await run;
 });
 

@@ -91,8 +91,8 @@ export class Timeline {
    * Resolves to `until()`; rejects with what an event threw.
    */
   async run(forMs: number, until: () => boolean = never): Promise<boolean> {
-    assert(forMs >= 0, `time cannot go on for ${forMs} ms: give 0 or more`);
-    assert(!this.#running, "the timeline runs already: wait for the promise of the last run");
+    assert(forMs >= 0, `cannot advance time by ${forMs} ms: use 0 or more`);
+    assert(!this.#running, "the timeline is already running: await the previous run first");
     this.#running = true;
     try {
       const end = this.#now + forMs;

@@ -37,7 +37,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "lost sessions",
     "decision-told-before-stored",
-    "Participants are told to commit while the decision is on its way to the store: when its process dies, others abort the rest.",
+    "Participants are told to commit before the decision is stored. If the coordinator dies, recovery aborts the remaining branches.",
     textbook,
     {
       file: run,
@@ -48,7 +48,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "lost sessions",
     "living-owner-taken-over",
-    "A slot is taken over though its owner lives, which does not look at it before it decides: some places commit, others abort.",
+    "Recovery takes over the slot of a live owner, and the owner does not check the slot before deciding. Some participants commit and others abort.",
     paxosCommit,
     { file: recovery, text: "...(owner === null ? [] : [isAbsent(ownerKey(owner))])", replacement: "" },
     {
@@ -60,7 +60,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "transfers",
     "undecided-branch-presumed-aborted",
-    "Whoever finds a prepared branch aborts it, also while the living owner of its transaction still decides.",
+    "Recovery aborts every prepared branch that it finds, even while the transaction's live owner is still deciding.",
     "Mohan, Lindsay, Obermarck, Transaction Management in the R* Distributed Database Management System (1986)",
     {
       file: recovery,
@@ -71,14 +71,14 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "lost sessions",
     "own-transaction-swept",
-    "A process takes its own transactions that are under way for what a former one had given up, and aborts their branches.",
+    "A process mistakes its own in-flight transactions for abandoned ones, and aborts their branches.",
     textbook,
     { file: recovery, text: " || this.#context.isUnderWay(name)) return;", replacement: ") return;" },
   ),
   mutant(
     "busy transfers",
     "decision-forgotten-too-early",
-    "A participant that does not answer counts as one that has committed: the decision is forgotten, and its branch aborted.",
+    "A participant that does not respond is counted as committed. The decision is then deleted, and that branch is aborted.",
     textbook,
     {
       file: run,
@@ -90,7 +90,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "lost sessions",
     "unknown-decision-told-as-aborted",
-    "A decision whose answer was lost with the session counts as not written: it was, and others carry it out.",
+    "A decision whose response was lost with the session is reported as an abort, although it was stored and other processes carry it out.",
     textbook,
     {
       file: run,
@@ -101,7 +101,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "transfers",
     "locks-not-looked-at",
-    "A key that another transaction has promised to write is promised again: one of the two updates is lost.",
+    "A transaction prepares a write to a key that another prepared transaction has locked, so one of the two updates is lost.",
     "Peng, Dabek, Large-scale Incremental Processing Using Distributed Transactions and Notifications (2010)",
     {
       file: branch,
@@ -112,7 +112,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "busy transfers",
     "readers-leave-the-vote",
-    "A place in which a transaction only reads is let go when it is prepared: two transactions over two places each read what the other writes.",
+    "A read-only branch keeps no locks after it is prepared. Two transactions across two participants can then each miss the other's write.",
     `${textbook}: write skew`,
     {
       file: branch,
@@ -124,21 +124,21 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "busy transfers",
     "reads-not-locked",
-    "Only what a transaction writes is locked while it is decided: another one changes what it had read.",
+    "A prepared transaction locks only the keys that it writes, so another transaction can change a key that it has read.",
     textbook,
     { file: branch, text: '      ...reads.map((key) => putOp(readLock(key, this.#name), "")),\n', replacement: "" },
   ),
   mutant(
     "transfers",
     "committed-branch-left",
-    "The record of a branch stays when it is over: whoever finds it makes its writes again, over those of later transactions.",
+    "A branch's record is not deleted when the branch finishes. Recovery applies its writes again, overwriting later transactions.",
     "X/Open, Distributed Transaction Processing: The XA Specification (1991), xa_commit",
     { file: participant, text: "    deleteOp(branchKey(transaction)),\n", replacement: "" },
   ),
   mutant(
     "sagas",
     "compensations-forwards",
-    "Steps are undone in the order in which they were done: what a later step relied on is gone before it is undone.",
+    "Steps are compensated in forward order, so a step is undone while a later step still depends on it.",
     sagas,
     {
       file: transitions,
@@ -149,7 +149,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "sagas",
     "lost-step-not-compensated",
-    "Only steps that have answered are undone: one whose answer was lost stays done in a saga that was given up.",
+    "Only steps that reported success are compensated. A step whose response was lost stays applied in an aborted saga.",
     sagas,
     {
       file: transitions,
@@ -160,7 +160,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "sagas",
     "refused-step-compensated",
-    "A step that is known to have done nothing is undone all the same: a service gives back what it never took.",
+    "A step that was refused and had no effect is still compensated, so a service refunds something that it never took.",
     tcc,
     {
       file: transitions,
@@ -171,7 +171,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "busy sagas",
     "step-after-its-compensation",
-    "Whoever undoes a step that never came leaves no mark: the step comes late, is done, and stays.",
+    "Compensating a step that has not arrived leaves no marker. If the step arrives later, it runs and is never undone.",
     tcc,
     {
       file: barrier,
@@ -182,7 +182,7 @@ export const coordinator: readonly Mutant[] = [
   mutant(
     "sagas",
     "call-made-again",
-    "The barrier does not know a call again: what a process repeats after a lost answer is done twice.",
+    "The barrier does not detect duplicate calls, so a call that is retried after a lost response runs twice.",
     tcc,
     {
       file: barrier,

@@ -8,7 +8,7 @@ export const elections: readonly Mutant[] = [
     name: "vote-not-persisted",
     module: "consensus",
     description:
-      "Only the epoch is saved, not the vote: after a restart a member votes a second time in the same epoch.",
+      "The epoch is persisted but the vote is not, so after a restart a member can vote twice in the same epoch.",
     source: "Raft paper §5.2, figure 2 (persistent state); NodeDB-Lab/nodedb#161",
     engine: "raft",
     patches: [
@@ -24,7 +24,7 @@ export const elections: readonly Mutant[] = [
     name: "vote-answered-before-durable",
     module: "consensus",
     description:
-      "A vote is promised while it is still on its way to the disk: a crash takes it back, and another gets it.",
+      "A vote is sent before it is durable. After a crash, the member can vote for another candidate in the same epoch.",
     source: "bakwc/PySyncObj#201; etcd-io/raft raft.go `send` (msgsAfterAppend)",
     engine: "raft",
     patches: [
@@ -39,7 +39,7 @@ export const elections: readonly Mutant[] = [
     name: "own-vote-not-durable",
     module: "consensus",
     description:
-      "A candidate asks for votes and counts its own before that is on disk: it leads, crashes, and votes for another.",
+      "A candidate requests votes and counts its own before that vote is durable. It can win, crash, and then vote for another candidate.",
     source: "Raft thesis §10.2.1; openraft docs/protocol/io_ordering.md",
     engine: "raft",
     patches: [
@@ -53,8 +53,7 @@ export const elections: readonly Mutant[] = [
   {
     name: "duplicate-vote-counted",
     module: "consensus",
-    description:
-      "Votes are counted, not collected: one voter's answer that arrives twice makes a leader without a majority.",
+    description: "Votes are not deduplicated by voter, so a duplicated response can elect a leader without a majority.",
     source: "xnnyygn/xraft#27",
     engine: "raft",
     patches: [
@@ -70,7 +69,8 @@ export const elections: readonly Mutant[] = [
   {
     name: "pre-vote-counted-as-vote",
     module: "consensus",
-    description: "A late answer to the pre-vote counts in the real election: a leader that nobody voted for.",
+    description:
+      "A late pre-vote response is counted in the real election, so a leader can be elected without a majority of real votes.",
     source: "canonical/raft#196; etcd-io/raft TestCandidateDeliversPreCandidateSelfVoteAfterBecomingCandidate",
     engine: "raft",
     patches: [
@@ -86,7 +86,7 @@ export const elections: readonly Mutant[] = [
   {
     name: "vote-cleared-on-step-down",
     module: "consensus",
-    description: "A candidate that steps back within its epoch forgets its vote and gives it away once more.",
+    description: "A candidate that steps down within its epoch clears its vote, and can vote a second time.",
     source: "microsoft/CCF#8094; nats-io/nats-server#5314; ktoso/akka-raft#56",
     engine: "raft",
     patches: [
@@ -101,7 +101,7 @@ export const elections: readonly Mutant[] = [
     name: "longest-log-wins",
     module: "consensus",
     description:
-      "Logs are compared by length instead of by last epoch first: a leader is elected that lacks committed entries.",
+      "Logs are compared by length instead of by last epoch first, so a leader can be elected that lacks committed entries.",
     source: "Raft paper §5.4.1",
     engine: "raft",
     patches: [
@@ -116,7 +116,7 @@ export const elections: readonly Mutant[] = [
     name: "untrusted-member-votes",
     module: "consensus",
     description:
-      "A member that lost the end of its log votes as if it had not: it elects a leader that lost the same entries.",
+      "A member that lost the tail of its log still votes, and can elect a leader that lacks the same entries.",
     source: "Alagappan et al., Protocol-Aware Recovery for Consensus-Based Storage (FAST 2018)",
     engine: "raft",
     profile: "lost writes",
@@ -137,7 +137,7 @@ export const elections: readonly Mutant[] = [
     name: "commit-index-outlives-its-entries",
     module: "consensus",
     description:
-      "A commit index that was saved is believed of a log that lost its last writes: older entries are given out there.",
+      "The saved commit index is trusted although the log lost its last writes, so stale entries are applied as committed.",
     source: "found by the simulator: seed 200596 with Paxos",
     engine: "raft",
     profile: "lost writes",
@@ -153,7 +153,7 @@ export const elections: readonly Mutant[] = [
     name: "pre-vote-disturbs",
     module: "consensus",
     description:
-      "Whoever is asked in a pre-vote moves to the proposed epoch: one badly connected member deposes each leader.",
+      "A pre-vote request moves its receiver to the proposed epoch, so one poorly connected member can depose every leader.",
     source: "Raft thesis §9.6; canonical/raft#196",
     engine: "raft",
     patches: [
@@ -170,7 +170,7 @@ export const elections: readonly Mutant[] = [
     name: "refused-pre-vote-not-answered",
     module: "consensus",
     description:
-      "A refused pre-vote gets no answer: the longer log never learns of the higher epoch, and nobody can win.",
+      "A rejected pre-vote gets no response. The member with the longer log never learns the higher epoch, so no candidate can win.",
     source: "etcd-io/etcd#8501",
     engine: "raft",
     patches: [
@@ -184,8 +184,7 @@ export const elections: readonly Mutant[] = [
   {
     name: "check-quorum-missing",
     module: "consensus",
-    description:
-      "A leader that hears nobody goes on leading: who still hears it waits for ever for a write to be committed.",
+    description: "A leader that has lost contact with a quorum does not step down, so writes sent to it never commit.",
     source: "Raft thesis §6.2; Howard & Abraham, Raft does not guarantee liveness in the face of network faults (2020)",
     engine: "raft",
     patches: [
@@ -203,8 +202,7 @@ export const elections: readonly Mutant[] = [
   {
     name: "transfer-never-given-up",
     module: "consensus",
-    description:
-      "A handing over that does not come about is never given up: the leader refuses all writes from then on.",
+    description: "A failed leadership transfer never times out, so the leader rejects all writes from then on.",
     source: "Raft thesis §3.10; etcd-io/raft TestLeaderTransferTimeout",
     engine: "raft",
     patches: [
@@ -219,7 +217,7 @@ export const elections: readonly Mutant[] = [
     name: "stalled-disk-keeps-leading",
     module: "consensus",
     description:
-      "A leader whose disk hangs goes on with its heartbeats: no write succeeds although a majority is well.",
+      "A leader with a stalled disk keeps sending heartbeats, so no write succeeds although a majority is healthy.",
     source: "hashicorp/raft#503; tarantool/tarantool#9399; etcd-io/etcd#13527",
     engine: "raft",
     profile: "stalled disks",

@@ -112,7 +112,7 @@ export const fastPaths: readonly Mutant[] = [
     name: "endorsement-without-quorum",
     module: "replica",
     description:
-      "One follower's endorsement confirms a leader of five voters: a deposed leader renews leases that its successor expires.",
+      "A single follower's confirmation is accepted in a cluster of five voters, so a deposed leader renews leases that its successor expires.",
     source: "etcd-io/etcd#15247",
     engine: "any",
     profile: "moved leaders of five",

@@ -8,7 +8,7 @@ export const keyspace: readonly Mutant[] = [
   {
     name: "compacted-revision-read",
     module: "keyspace",
-    description: "A read at a compacted revision is answered, with whatever is left of it.",
+    description: "A read at a compacted revision returns the remaining data instead of an error.",
     source: "etcd-io/etcd#18667; etcd API guarantees (ErrCompacted)",
     engine: "any",
     profile: "calls",
@@ -23,7 +23,7 @@ export const keyspace: readonly Mutant[] = [
   {
     name: "history-off-by-one",
     module: "keyspace",
-    description: "A read at a revision shows what was before it.",
+    description: "A read at a revision returns the state from before that revision.",
     source: "etcd-io/etcd server/storage/mvcc key_index `findGeneration`; etcd-io/etcd#17780",
     engine: "any",
     profile: "calls",
@@ -40,7 +40,7 @@ export const keyspace: readonly Mutant[] = [
     name: "txn-not-atomic",
     module: "keyspace",
     description:
-      "A transaction is not checked as a whole before it is executed: an error in the middle leaves half of it.",
+      "A transaction is not validated before it is executed, so an error in the middle leaves it partially applied.",
     source: "etcd-io/etcd#18667 (a transaction with a compacted read); etcd-io/etcd server/etcdserver/txn",
     engine: "any",
     profile: "calls",
@@ -49,7 +49,8 @@ export const keyspace: readonly Mutant[] = [
   {
     name: "txn-without-compare",
     module: "keyspace",
-    description: "Of several comparisons one that holds is enough: a guarded write goes through without its guard.",
+    description:
+      "A transaction succeeds if any one of its comparisons holds, so a guarded write is applied although its guard failed.",
     source: "Jepsen etcd 3.4.3 (transactions), etcd API: all comparisons must hold",
     engine: "any",
     profile: "calls",
@@ -67,7 +68,7 @@ export const keyspace: readonly Mutant[] = [
     name: "txn-lease-checked-late",
     module: "keyspace",
     description:
-      "The lease of a put in a transaction is looked for after the put is made: what is refused has happened.",
+      "The lease of a put in a transaction is checked after the put is applied, so a rejected transaction still takes effect.",
     source: "etcd-io/etcd server/etcdserver/txn (requests are checked before the write transaction begins)",
     engine: "any",
     profile: "calls",
@@ -88,7 +89,7 @@ export const keyspace: readonly Mutant[] = [
   {
     name: "delete-range-includes-end",
     module: "keyspace",
-    description: "A deletion takes the key at its range's end, too, which does not belong to it.",
+    description: "A range deletion also deletes the key at the exclusive end of the range.",
     source: "etcd API: range_end is exclusive; Xline validation report",
     engine: "any",
     profile: "calls",
@@ -106,7 +107,7 @@ export const keyspace: readonly Mutant[] = [
     name: "own-revision-compacted",
     module: "keyspace",
     description:
-      "A compaction takes the changes of the compacted revision itself: a watch from there misses a deletion.",
+      "Compaction drops the events of the compaction revision itself, so a watch from that revision misses a deletion.",
     source: "etcd-io/etcd#18089, #19179",
     engine: "any",
     profile: "watches",
@@ -122,7 +123,7 @@ export const keyspace: readonly Mutant[] = [
     name: "sweep-deletes-key-made-again",
     module: "keyspace",
     description:
-      "Sweeping away an old deletion takes the key that was made again since: members differ by how far they swept.",
+      "Sweeping an old tombstone deletes a key that has since been recreated. Members diverge depending on how far they have swept.",
     source: "etcd-io/etcd key_index (generations end with tombstones); etcd-io/etcd#18667 (divergence by compaction)",
     engine: "any",
     profile: "late members",
@@ -137,7 +138,7 @@ export const keyspace: readonly Mutant[] = [
   {
     name: "compaction-forgets-visible-version",
     module: "keyspace",
-    description: "A compaction cuts off the version that is still visible at the compacted revision.",
+    description: "Compaction removes the version that is still visible at the compaction revision.",
     source: "etcd-io/etcd key_index `compact` (the newest version at the compacted revision stays)",
     engine: "any",
     profile: "calls",
@@ -152,7 +153,8 @@ export const keyspace: readonly Mutant[] = [
   {
     name: "empty-change-counts",
     module: "keyspace",
-    description: "A deletion that found nothing makes a new revision, which no watcher is ever told of.",
+    description:
+      "A deletion that matches no key still increments the revision, although there is no event for watchers.",
     source: "etcd-io/etcd#17780 (revisions that differ); etcd API: a revision only changes with the keyspace",
     engine: "any",
     profile: "calls",
@@ -168,7 +170,7 @@ export const keyspace: readonly Mutant[] = [
     name: "image-shares-nodes",
     module: "keyspace",
     description:
-      "A frozen image shares its nodes with the living tree: writes that go on while it is written out get into it.",
+      "A frozen keyspace shares mutable nodes with the live tree, so concurrent writes leak into the snapshot.",
     source: "google/btree Clone (copy-on-write tokens); etcd-io/etcd#13766",
     engine: "any",
     profile: "slow snapshots",
@@ -184,7 +186,7 @@ export const keyspace: readonly Mutant[] = [
     name: "removals-not-in-snapshot",
     module: "keyspace",
     description:
-      "A snapshot does not say who was removed: who was made from it takes a removed member for one still to come.",
+      "A snapshot omits the removed members, so a member restored from it mistakes a removed member for one that has yet to join.",
     source: "etcd-io/etcd membership store (removed members are kept); hashicorp/raft#524",
     engine: "any",
     profile: "changing members",

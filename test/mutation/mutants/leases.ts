@@ -11,7 +11,7 @@ export const leases: readonly Mutant[] = [
     name: "lease-revived",
     module: "keyspace",
     description:
-      "A lease whose time is over is renewed while its revocation is on the way: the client trusts in a dead lease.",
+      "An expired lease can be renewed while its revocation is in flight, so the client relies on a lease that is then revoked.",
     source: "etcd-io/etcd lessor Renew (waits for the revocation); Jepsen etcd 3.4.3, etcd-io/etcd#11456",
     engine: "any",
     profile: "ends of leases",
@@ -27,7 +27,7 @@ export const leases: readonly Mutant[] = [
     name: "renewal-moves-no-deadline",
     module: "keyspace",
     description:
-      "A renewal is answered but the alarm stays where it was: the lease ends although its client kept it alive.",
+      "A renewal is acknowledged but does not reschedule the expiry, so the lease expires although its client keeps it alive.",
     source: "etcd-io/etcd#10686; etcd-io/etcd LeaseExpiredNotifier RegisterOrUpdate",
     engine: "any",
     profile: "leases",
@@ -43,7 +43,7 @@ export const leases: readonly Mutant[] = [
     name: "checkpoint-outlives-renewal",
     module: "keyspace",
     description:
-      "A renewal does not make the checkpoint before it void: the next leader ends the lease much too early.",
+      "A renewal does not invalidate the previous checkpoint, so the next leader expires the lease far too early.",
     source: "etcd-io/etcd#9395 (remaining TTL at an election)",
     engine: "any",
     profile: "leases",
@@ -65,7 +65,7 @@ export const leases: readonly Mutant[] = [
     name: "expiry-outlives-leader",
     module: "replica",
     description:
-      "The order to revoke an expired lease goes on to the next leader, with which the client has renewed it since.",
+      "The revocation of an expired lease is forwarded to the next leader, which may have renewed the lease in the meantime.",
     source: "etcd-io/etcd#15247 (stale leader revokes leases); Gray & Cheriton, Leases (1989)",
     engine: "any",
     profile: "leases",
@@ -80,7 +80,7 @@ export const leases: readonly Mutant[] = [
   {
     name: "expiry-in-successors-epoch",
     module: "replica",
-    description: "A leader that was deposed while it stood still orders revocations in the epoch of its successor.",
+    description: "A leader that was deposed while paused proposes revocations in its successor's epoch.",
     source: "Found here by the simulator, seed 192; etcd-io/etcd#15247, #7617",
     engine: "any",
     profile: "leases",
@@ -103,7 +103,7 @@ export const leases: readonly Mutant[] = [
     name: "deadlines-of-former-leadership",
     module: "replica",
     description:
-      "A leader that leads again counts on with the deadlines of its former time: it ends leases that others renewed.",
+      "A re-elected leader keeps the deadlines from its previous leadership, and expires leases that other leaders have renewed.",
     source: "etcd-io/etcd lessor Demote and Promote; etcd-io/etcd#7617",
     engine: "any",
     profile: "leases",
@@ -120,7 +120,7 @@ export const leases: readonly Mutant[] = [
     name: "renewed-without-proof",
     module: "replica",
     description:
-      "Who believes to lead renews leases: a deposed leader tells a client of time that the new leader does not give.",
+      "A leader renews leases without confirming its leadership, so a deposed leader grants time that the new leader does not honour.",
     source: "etcd-io/etcd#15247; etcd-io/etcd v3_server.go LeaseRenew (ensureLeadership)",
     engine: "any",
     profile: "moved leaders",
@@ -141,7 +141,7 @@ export const leases: readonly Mutant[] = [
     name: "put-keeps-lease-with-value",
     module: "keyspace",
     description:
-      "A put that keeps the value keeps the lease too, though it was to detach it: the key dies with that lease.",
+      "A put with ignoreValue also keeps the old lease, so a key that should have been detached is deleted when that lease expires.",
     source: "etcd API: ignore_value and ignore_lease are independent; Xline validation report",
     engine: "any",
     profile: "leases",
@@ -158,7 +158,7 @@ export const leases: readonly Mutant[] = [
     name: "attachment-outlives-key",
     module: "keyspace",
     description:
-      "A deleted key stays on its lease's list: made again without a lease, it is deleted when that one ends.",
+      "A deleted key stays attached to its lease. If it is recreated without a lease, it is still deleted when the old lease expires.",
     source: "etcd-io/etcd kvstore_txn `delete` (detaches the key from its lease)",
     engine: "any",
     profile: "leases",
@@ -167,7 +167,7 @@ export const leases: readonly Mutant[] = [
   {
     name: "old-lease-not-detached",
     module: "keyspace",
-    description: "A key that moves to another lease stays on the first one's list, and is deleted with it.",
+    description: "A key that moves to another lease stays attached to the old lease, and is deleted with it.",
     source: "etcd-io/etcd kvstore_txn `put` (detaches from the old lease)",
     engine: "any",
     profile: "ends of leases",
@@ -179,7 +179,7 @@ export const leases: readonly Mutant[] = [
     name: "attachments-not-in-snapshot",
     module: "keyspace",
     description:
-      "A keyspace made from a snapshot does not know what hangs on its leases: revoked, their keys stay there only.",
+      "Loading a snapshot does not attach keys to their leases, so a revocation leaves the keys in place on that member only.",
     source: "etcd-io/etcd mvcc restoreChunk (attaches leases anew)",
     engine: "any",
     profile: "late members",
@@ -195,7 +195,7 @@ export const leases: readonly Mutant[] = [
     name: "lessor-counts-from-zero",
     module: "keyspace",
     description:
-      "A new leader's deadlines begin at the zero of its clock instead of at now: all leases end when it is elected.",
+      "A new leader computes deadlines from time zero instead of the current time, so all leases expire when it is elected.",
     source: "etcd-io/etcd#9496; etcd-io/etcd lessor Promote (deadlines are extended from now)",
     engine: "any",
     profile: "leases",

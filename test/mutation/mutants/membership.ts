@@ -8,8 +8,7 @@ export const membership: readonly Mutant[] = [
   {
     name: "learner-counted",
     module: "consensus",
-    description:
-      "What learners hold counts as if they were voters: entries are committed that a minority of voters has.",
+    description: "Learners are counted as voters, so entries are committed that only a minority of the voters has.",
     source: "Raft thesis §4.2.1; etcd-io/etcd#10998",
     engine: "any",
     patches: [
@@ -37,7 +36,7 @@ export const membership: readonly Mutant[] = [
   {
     name: "half-is-a-majority",
     module: "consensus",
-    description: "In a group of even size half of the members decide: both halves of a partition have a leader.",
+    description: "Half of an even-sized cluster counts as a majority, so both sides of a partition can elect a leader.",
     source: "databendlabs/openraft#1802 (a quorum too small); Lamport, Paxos made simple §2.2",
     engine: "any",
     patches: [
@@ -51,8 +50,7 @@ export const membership: readonly Mutant[] = [
   {
     name: "joint-by-one-majority",
     module: "consensus",
-    description:
-      "In a joint configuration the majority of either set commits: two majorities that share nobody decide.",
+    description: "In a joint configuration, a majority of either set is enough, so two disjoint majorities can decide.",
     source: "Raft paper §6; etcd-io/raft#372",
     engine: "any",
     patches: [
@@ -77,7 +75,7 @@ export const membership: readonly Mutant[] = [
     name: "joint-elects-by-new-set",
     module: "consensus",
     description:
-      "In a joint configuration the incoming voters alone elect: the outgoing ones elect another in the same epoch.",
+      "In a joint configuration, the incoming voters alone elect a leader, so the outgoing voters can elect another in the same epoch.",
     source: "Raft paper §6, figure 11",
     engine: "any",
     patches: [
@@ -92,7 +90,7 @@ export const membership: readonly Mutant[] = [
     name: "change-before-own-entry",
     module: "consensus",
     description:
-      "A new leader changes the membership before an entry of its own is committed: two changes miss each other.",
+      "A new leader changes the membership before it has committed an entry of its own epoch, so two changes can have disjoint quorums.",
     source: "The bug in single-server membership changes, raft-dev t4xj6dJTP6E; baidu/braft#182",
     engine: "raft",
     patches: [
@@ -108,8 +106,7 @@ export const membership: readonly Mutant[] = [
   {
     name: "overlapping-changes",
     module: "consensus",
-    description:
-      "The next change of membership does not wait until the last is committed: majorities that share nobody.",
+    description: "A membership change does not wait for the previous one to commit, which allows disjoint majorities.",
     source: "Raft thesis §4.1; etcd-io/etcd#7625",
     engine: "raft",
     patches: [
@@ -124,7 +121,7 @@ export const membership: readonly Mutant[] = [
     name: "configuration-not-rolled-back",
     module: "consensus",
     description:
-      "A configuration whose entry is dropped stays in force: the member counts with peers that were never agreed on.",
+      "A configuration stays active after its entry is truncated, so the member computes quorums from a membership that was never committed.",
     source: "dqlite test_replication.c recvRollbackConfiguration; databendlabs/openraft#920",
     engine: "raft",
     patches: [
@@ -139,7 +136,7 @@ export const membership: readonly Mutant[] = [
     name: "removed-member-disturbs",
     module: "consensus",
     description:
-      "Members help anybody who asks into leadership, also one that was removed or cut off: leaders fall for no reason.",
+      "Members accept vote requests from any candidate, even a removed or partitioned one, so healthy leaders are deposed.",
     source: "Raft thesis §4.2.3; hashicorp/raft#524, #526",
     engine: "raft",
     patches: [

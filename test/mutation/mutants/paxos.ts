@@ -15,8 +15,7 @@ const promises: readonly Mutant[] = [
   {
     name: "promise-before-durable",
     module: "consensus",
-    description:
-      "A promise leaves while it is on its way to the disk: a crash takes it back, and older ballots are accepted again.",
+    description: "A promise is sent before it is durable. After a crash, the acceptor accepts older ballots again.",
     source: "Lamport, Paxos Made Simple §2.5 (stable storage); phxpaxos acceptor.cpp OnPrepare",
     engine: "paxos",
     patches: [
@@ -31,7 +30,7 @@ const promises: readonly Mutant[] = [
     name: "promise-not-saved",
     module: "consensus",
     description:
-      "A promise is given and never written: after a restart the acceptor promises the same ballot to another proposer.",
+      "A promise is never persisted, so after a restart the acceptor promises the same ballot to another proposer.",
     source: "Lamport, Paxos Made Simple §2.5; palantir/atlasdb#1508",
     engine: "paxos",
     patches: [
@@ -46,7 +45,7 @@ const promises: readonly Mutant[] = [
     name: "ballot-used-again",
     module: "consensus",
     description:
-      "A proposer prepares a ballot that is not on its disk: after a restart it proposes other values in the same one.",
+      "A proposer prepares a ballot before it is durable, so after a restart it can propose different values in the same ballot.",
     source: "haraldng/omnipaxos ballot_leader_election.rs, RECOVERY_ROUND; Chandra et al., Paxos Made Live §4",
     engine: "paxos",
     patches: [
@@ -66,7 +65,7 @@ const promises: readonly Mutant[] = [
     name: "late-promise-counts",
     module: "consensus",
     description:
-      "A promise for an earlier ballot of the same proposer counts for the present one: two may lead, on the word of one.",
+      "A promise for a proposer's earlier ballot is counted for its current one, so two proposers can both become leader.",
     source: "Lamport, Paxos Made Simple §2.2; trex PrepareResponse property tests",
     engine: "paxos",
     patches: [
@@ -81,7 +80,7 @@ const promises: readonly Mutant[] = [
     name: "promise-part-taken-for-the-whole",
     module: "consensus",
     description:
-      "Of a promise in several messages the first part counts as all of it: what the others report is overwritten.",
+      "The first part of a multi-part promise is treated as complete, so values reported in the other parts are overwritten.",
     source: "josehu07/summerset multipaxos/mod.rs (PrepareReply relies on the order of TCP)",
     engine: "paxos",
     patches: [
@@ -97,7 +96,7 @@ const promises: readonly Mutant[] = [
     name: "prepare-behind-the-own-log",
     module: "consensus",
     description:
-      "Phase 1 asks only for slots behind the proposer's own last one: what others accepted in its gaps is overwritten.",
+      "Phase 1 covers only the slots after the proposer's last one, so values that others accepted in its gaps are overwritten.",
     source: "Kirsch and Amir, Paxos for System Builders (2008), recovery over all open slots; JPaxos doPrepareThisView",
     engine: "paxos",
     patches: [
@@ -123,8 +122,7 @@ const promises: readonly Mutant[] = [
   {
     name: "untrusted-acceptor-promises",
     module: "consensus",
-    description:
-      "An acceptor that lost what it had accepted promises as if it had accepted nothing: chosen values are not reported.",
+    description: "An acceptor that lost accepted values still promises, so its promise omits values that were chosen.",
     source: "Chandra et al., Paxos Made Live §5.1 (disk corruption); Michael et al., Recovering Shared Objects (2017)",
     engine: "paxos",
     profile: "lost writes",
@@ -145,7 +143,7 @@ const promises: readonly Mutant[] = [
     name: "lease-promise-forgotten-in-phase-1",
     module: "consensus",
     description:
-      "An acceptor that is bound to a leader's lease promises to another: the old leader answers reads that miss writes.",
+      "An acceptor that is bound by a leader's lease promises to another proposer, so the old leader serves stale reads.",
     source: "Moraru, Andersen and Kaminsky, Paxos Quorum Leases (2014); summerset leaderlease.rs",
     engine: "paxos",
     profile: "leases at their ends",
@@ -166,7 +164,7 @@ const promises: readonly Mutant[] = [
     name: "phase-1-forgets-flexible-quorums",
     module: "consensus",
     description:
-      "With fewer acceptances to choose a value, phase 1 goes on with a majority: a new leader may hear of none of them.",
+      "With a smaller phase 2 quorum, phase 1 still needs only a majority. The quorums may not intersect, so a new leader can miss a chosen value.",
     source: "Howard, Malkhi and Spiegelman, Flexible Paxos (2016); tigerbeetle vsr.zig quorums()",
     engine: "paxos",
     patches: [
@@ -190,7 +188,7 @@ const choices: readonly Mutant[] = [
     name: "lowest-ballot-chosen",
     module: "consensus",
     description:
-      "Of several values in a slot the one of the lowest ballot is proposed again: a chosen one may be replaced.",
+      "Of several values reported for a slot, the one with the lowest ballot is proposed, so a chosen value can be replaced.",
     source: "Lamport, Paxos Made Simple, P2c",
     engine: "paxos",
     profile: "tails of old leaders",
@@ -199,7 +197,8 @@ const choices: readonly Mutant[] = [
   {
     name: "own-value-preferred",
     module: "consensus",
-    description: "A new leader prefers what it accepted itself to values of higher ballots that others report.",
+    description:
+      "A new leader prefers the value that it accepted itself to values that others report with higher ballots.",
     source: "Lamport, Paxos Made Simple, P2c; Kirsch and Amir, Paxos for System Builders (2008)",
     engine: "paxos",
     profile: "tails of old leaders",
@@ -209,7 +208,7 @@ const choices: readonly Mutant[] = [
     name: "reports-not-read",
     module: "consensus",
     description:
-      "A new leader counts promises and does not look at what they report: it puts new commands into accepted slots.",
+      "A new leader counts promises but ignores the values that they report, so it proposes new commands for slots with accepted values.",
     source: "van Renesse and Altinbuken, Paxos Made Moderately Complex (2015), pmax",
     engine: "paxos",
     patches: [{ file: proposer, text: "  return reports;\n", replacement: "  return reports.slice(0, 1);\n" }],
@@ -218,7 +217,7 @@ const choices: readonly Mutant[] = [
     name: "accepted-value-taken-for-a-gap",
     module: "consensus",
     description:
-      "A slot that only a minority of the promises reports gets a no-op: the others of its quorum were just not asked.",
+      "A slot reported by only a minority of the promises is filled with a no-op, although its value may have been chosen.",
     source: "Lamport, Paxos Made Simple §2.2 (any value reported binds); JPaxos fillWithNoOperation",
     engine: "paxos",
     patches: [
@@ -234,7 +233,8 @@ const choices: readonly Mutant[] = [
   {
     name: "falling-value-of-the-lower-ballot-kept",
     module: "consensus",
-    description: "Of two values whose epochs fall the one of the higher ballot is dropped: it may have been chosen.",
+    description:
+      "When epochs decrease between two recovered values, the value with the higher ballot is dropped, although it may have been chosen.",
     source: "Lamport, Paxos Made Simple, P2c; docs/internals/paxos.md, I1",
     engine: "paxos",
     patches: [
@@ -252,7 +252,7 @@ const acceptances: readonly Mutant[] = [
   {
     name: "acceptance-before-durable",
     module: "consensus",
-    description: "An acceptance leaves while it is on its way to the disk: a crash of two takes back what was decided.",
+    description: "An acceptance is sent before it is durable, so a crash of two members can lose a decided value.",
     source: "Lamport, Paxos Made Simple §2.5; phxpaxos acceptor.cpp OnAccept",
     engine: "paxos",
     patches: [
@@ -267,7 +267,7 @@ const acceptances: readonly Mutant[] = [
     name: "proposer-counts-itself-early",
     module: "consensus",
     description:
-      "A leader counts its own acceptance before that is on its disk: together with one other it decides what it may lose.",
+      "A leader counts its own acceptance before it is durable, so it can decide a value that a crash then loses.",
     source: "etcd-io/etcd#14370; Paxos Made Live §5.1",
     engine: "paxos",
     patches: [
@@ -282,7 +282,7 @@ const acceptances: readonly Mutant[] = [
     name: "taken-over-value-counted-in-its-old-ballot",
     module: "consensus",
     description:
-      "A leader counts itself for values it took over, while its disk still says it accepted them in an older ballot.",
+      "A leader counts its own acceptance of recovered values while its disk still records them under an older ballot.",
     source: "JPaxos doPrepareThisView (propose and journal again under the new view)",
     engine: "paxos",
     patches: [
@@ -297,7 +297,7 @@ const acceptances: readonly Mutant[] = [
     name: "new-ballot-of-an-old-value-not-saved",
     module: "consensus",
     description:
-      "A value accepted again in a higher ballot keeps its old one on disk: a later leader prefers another to it.",
+      "A value that is accepted again in a higher ballot keeps its old ballot on disk, so a later leader can prefer another value.",
     source: "Lamport, Paxos Made Simple §2.5; trex Journal (accepts are written again)",
     engine: "paxos",
     patches: [
@@ -312,7 +312,7 @@ const acceptances: readonly Mutant[] = [
     name: "acceptances-of-ballots-added-up",
     module: "consensus",
     description:
-      "An acceptor acknowledges whatever it holds, of any ballot: acceptances of different ones choose a value together.",
+      "An acceptor acknowledges slots that it accepted in any ballot, so acceptances from different ballots add up to a quorum.",
     source: "Lamport, The Part-Time Parliament §2; Paxos.tla ChosenAt",
     engine: "paxos",
     patches: [
@@ -330,7 +330,7 @@ const acceptances: readonly Mutant[] = [
     name: "gap-acknowledged",
     module: "consensus",
     description:
-      "An acceptor that holds a late slot acknowledges those before it, too, although one of them never arrived.",
+      "An acceptor that holds a later slot also acknowledges all earlier slots, even one that it never received.",
     source: "haraldng/omnipaxos util.rs MessageStatus (DroppedPreceding); trex takeWhile(chosen)",
     engine: "paxos",
     patches: [
@@ -347,7 +347,7 @@ const acceptances: readonly Mutant[] = [
     name: "old-proposal-in-the-new-ballot",
     module: "consensus",
     description:
-      "A late proposal of a deposed leader is not refused, but taken as one of the ballot that was promised since.",
+      "A deposed leader's late proposal is accepted under the currently promised ballot instead of being rejected.",
     source: "Lamport, Paxos Made Simple, P1a; trex AcceptPropertyTests",
     engine: "paxos",
     patches: [
@@ -366,7 +366,7 @@ const acceptances: readonly Mutant[] = [
     name: "decided-index-believed",
     module: "consensus",
     description:
-      "A leader's decided index is believed of whatever lies in those slots here, also of values of other ballots.",
+      "An acceptor applies the leader's decided index to whatever values it holds in those slots, even values from other ballots.",
     source: "research on catch-up: trex Fixed(slot, ballot); JPaxos CatchUp.java; etcd-io/etcd#10166",
     engine: "paxos",
     patches: [
@@ -381,7 +381,7 @@ const acceptances: readonly Mutant[] = [
     name: "decided-index-outlives-its-values",
     module: "consensus",
     description:
-      "A decided index that was saved is believed of a log that lost its last writes: older values are given out there.",
+      "The saved decided index is trusted although the log lost its last writes, so stale values are applied as decided.",
     source: "found by the simulator: seed 200596 with Paxos",
     engine: "paxos",
     profile: "lost writes",
@@ -396,7 +396,8 @@ const acceptances: readonly Mutant[] = [
   {
     name: "former-life-counts",
     module: "consensus",
-    description: "What an acceptor acknowledged before its restart goes on to count: a wiped disk holds nothing of it.",
+    description:
+      "An acceptor's acknowledgements from before its restart still count, although its disk may have been wiped.",
     source: "palantir/atlasdb#1508; Michael et al., Recovering Shared Objects (2017)",
     engine: "paxos",
     profile: "lost writes",
@@ -412,7 +413,7 @@ const acceptances: readonly Mutant[] = [
     name: "learner-accepts-for-voters",
     module: "consensus",
     description:
-      "Acceptances of learners count as those of voters do: a value is decided that no quorum of voters has.",
+      "Acceptances from learners count towards the quorum, so a value is decided that no quorum of voters has accepted.",
     source: "Lamport, Paxos Made Simple §2.3 (learners are no acceptors)",
     engine: "paxos",
     patches: [
@@ -433,7 +434,7 @@ const acceptances: readonly Mutant[] = [
     name: "reads-before-the-own-no-op",
     module: "consensus",
     description:
-      "A new leader answers reads before a value of its own ballot is decided: it may not know what others decided.",
+      "A new leader serves reads before a value of its own ballot is decided, so it can miss values that earlier leaders decided.",
     source: "Chandra et al., Paxos Made Live §5.2; summerset quorumread.rs",
     engine: "paxos",
     patches: [
@@ -452,7 +453,7 @@ const memberships: readonly Mutant[] = [
     name: "no-phase-1-with-new-members",
     module: "consensus",
     description:
-      "Who finds an undecided change of membership stands without asking the members that it brings: they may have a leader.",
+      "A candidate that finds an undecided membership change skips phase 1 with the new members, which may already have a leader.",
     source: "Lamport, Malkhi and Zhou, Reconfiguring a State Machine (2010), §3; docs/internals/paxos.md, rule 2",
     engine: "paxos",
     profile: "members that change",
@@ -478,7 +479,7 @@ const memberships: readonly Mutant[] = [
     name: "decided-change-not-saved",
     module: "consensus",
     description:
-      "That a change of membership is decided is not written with what comes behind it: a restart takes the old members.",
+      "The decision of a membership change is not persisted with the later entries, so a restart reverts to the old membership.",
     source: "Howard et al., Liskov's Viewstamped Replication Revisited §7; docs/internals/paxos.md, rule 1",
     engine: "paxos",
     patches: [

@@ -8,7 +8,7 @@ export const reads: readonly Mutant[] = [
     name: "read-index-before-own-entry",
     module: "consensus",
     description:
-      "A new leader gives out read indexes before an entry of its own is committed: it may not know the last writes.",
+      "A new leader returns read indexes before it has committed an entry of its own epoch, so a read can miss the latest writes.",
     source: "etcd-io/etcd#7331; Raft thesis §6.4 step 1; etcd-io/raft TestReadOnlyForNewLeader",
     engine: "raft",
     patches: [
@@ -22,7 +22,7 @@ export const reads: readonly Mutant[] = [
   {
     name: "leader-reads-alone",
     module: "consensus",
-    description: "Who believes to lead answers reads without asking anybody: a deposed leader shows the past.",
+    description: "A leader serves reads without confirming its leadership, so a deposed leader returns stale data.",
     source: "etcd-io/etcd#741; Jepsen etcd 0.4.1 (2014)",
     engine: "raft",
     patches: [
@@ -37,7 +37,7 @@ export const reads: readonly Mutant[] = [
     name: "read-confirmed-by-older-round",
     module: "consensus",
     description:
-      "A read is confirmed by a round of heartbeats that was under way when it came: nobody vouches for its moment.",
+      "A read is confirmed by a heartbeat round that started before the read arrived, which does not prove current leadership.",
     source: "Raft thesis §6.4 step 3; hashicorp/raft VerifyLeader",
     engine: "raft",
     profile: "reads of old leaders",
@@ -53,7 +53,7 @@ export const reads: readonly Mutant[] = [
     name: "read-token-repeated",
     module: "consensus",
     description:
-      "Read requests are numbered anew after a restart: a late answer to an earlier life answers a new read.",
+      "Read request IDs repeat after a restart, so a late response to the previous incarnation completes a new read.",
     source: "etcd-io/etcd#20418 (reuse of ReadIndex ids, found by Antithesis)",
     engine: "raft",
     patches: [
@@ -68,7 +68,7 @@ export const reads: readonly Mutant[] = [
     name: "lease-kept-on-transfer",
     module: "consensus",
     description:
-      "A leader that hands over goes on reading from its lease, while its successor is elected past that lease.",
+      "A leader keeps serving lease reads during a leadership transfer, although its successor can be elected before the lease expires.",
     source: "etcd-io/raft#99; tikv/tikv#4688",
     engine: "raft",
     profile: "leases at their ends",
@@ -84,7 +84,7 @@ export const reads: readonly Mutant[] = [
     name: "lease-measured-from-answer",
     module: "consensus",
     description:
-      "The lease begins when the answer arrives instead of when the question left: it outlasts the promises.",
+      "The lease is measured from the arrival of the response instead of the sending of the request, so it outlasts the followers' promises.",
     source: "sofastack/sofa-jraft#25, #34; openraft docs/data/leader-lease.md",
     engine: "raft",
     profile: "leases at their ends",
@@ -100,7 +100,7 @@ export const reads: readonly Mutant[] = [
     name: "lease-without-drift",
     module: "consensus",
     description:
-      "The lease allows for no difference between two clocks' speeds: a slow leader reads when another leads already.",
+      "The lease has no margin for clock drift, so a leader with a slow clock serves reads after a new leader has been elected.",
     source: "Raft thesis §6.4.1; Gray & Cheriton, Leases (1989)",
     engine: "raft",
     profile: "leases at their ends",
@@ -110,7 +110,7 @@ export const reads: readonly Mutant[] = [
     name: "promise-forgotten-at-restart",
     module: "consensus",
     description:
-      "A restarted member has forgotten that it promised to elect nobody: it votes while the leader reads from its lease.",
+      "A restarted member forgets its promise not to vote, and votes while the leader is still serving lease reads.",
     source: "etcd-io/raft#166; Raft thesis §6.4.1",
     engine: "raft",
     patches: [
@@ -125,7 +125,7 @@ export const reads: readonly Mutant[] = [
     name: "promise-ends-with-link",
     module: "consensus",
     description:
-      "A lost link to the leader ends the promise behind its lease: another is elected while it still reads.",
+      "A follower drops its lease promise when its link to the leader fails, so a new leader is elected while the old one still serves reads.",
     source: "hashicorp/consul#2644; armon's gist 11059431 on Consul's default reads",
     engine: "raft",
     patches: [

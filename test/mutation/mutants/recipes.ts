@@ -13,7 +13,7 @@ export const recipes: readonly Mutant[] = [
     name: "lock-without-lease-check",
     module: "coordination",
     description:
-      "Who waits for a lock is let in when nobody is before it, though its own lease, and place, are long gone.",
+      "A waiter acquires the lock when no waiter is ahead of it, even though its own lease has expired and its key is gone.",
     source: "Jepsen, etcd 3.4.3 (2020); etcd-io/etcd#11456",
     engine: "any",
     profile: "recipes",
@@ -35,7 +35,7 @@ export const recipes: readonly Mutant[] = [
     name: "predecessor-gone-is-turn",
     module: "coordination",
     description:
-      "A waiter takes it for its turn that the one before it is gone, who may have given up without ever having held.",
+      "A waiter acquires the lock as soon as its predecessor's key is deleted, although the predecessor may have cancelled without holding it.",
     source: "etcd-io/etcd#16221",
     engine: "any",
     profile: "recipes",
@@ -50,7 +50,8 @@ export const recipes: readonly Mutant[] = [
   {
     name: "writer-passes-writer",
     module: "coordination",
-    description: "A writer waits for the readers before it, but not for writers: two write at once.",
+    description:
+      "A writer waits for earlier readers but not for earlier writers, so two writers can hold the lock at once.",
     source: "etcd-io/etcd#16221",
     engine: "any",
     profile: "recipes",
@@ -66,7 +67,7 @@ export const recipes: readonly Mutant[] = [
     name: "release-deletes-anothers-key",
     module: "coordination",
     description:
-      "A release deletes the key by its name, whoever has made it: repeated, it takes the office of the next.",
+      "A release deletes the key without checking who created it, so a retried release deletes the next leader's key.",
     source: "redis.io, distributed locks: release only what is still one's own",
     engine: "any",
     profile: "lost answers",
@@ -81,7 +82,8 @@ export const recipes: readonly Mutant[] = [
   {
     name: "released-before-told",
     module: "coordination",
-    description: "A release deletes the key first and aborts the signal when that is done: meanwhile two hold it.",
+    description:
+      "A release deletes the key before it aborts the holder's signal, so two clients briefly both consider themselves the holder.",
     source: "client/coordination/hold.ts",
     engine: "any",
     profile: "recipes",
@@ -97,7 +99,7 @@ export const recipes: readonly Mutant[] = [
     name: "session-counts-from-the-answer",
     module: "coordination",
     description:
-      "A session counts its whole time from when a renewal was answered, not from when it left, with no margin: it ends too late.",
+      "A session measures its TTL from the renewal's response instead of its request, with no margin, so it outlives its lease.",
     source: "Gray and Cheriton 1989, leases; etcd clientv3 lease.go, KeepAlive",
     engine: "any",
     profile: "late answers",
@@ -113,7 +115,7 @@ export const recipes: readonly Mutant[] = [
     name: "holder-trusts-a-timer",
     module: "coordination",
     description:
-      "Whether a lock is held is left to a timer: a process that was paused writes on before the timer has fired.",
+      "A holder relies on a timer to detect expiry, so a process that was paused keeps writing before the timer fires.",
     source: "Kleppmann 2016, how to do distributed locking",
     engine: "any",
     profile: "pauses",
@@ -128,7 +130,8 @@ export const recipes: readonly Mutant[] = [
   {
     name: "add-retried-blindly",
     module: "coordination",
-    description: "A write whose answer was lost is sent again without a look whether it was made: an add counts twice.",
+    description:
+      "A write whose response was lost is retried without checking whether it was applied, so an addition is counted twice.",
     source: "Jepsen, jetcd 0.8.2",
     engine: "any",
     profile: "recipes",
@@ -144,7 +147,7 @@ export const recipes: readonly Mutant[] = [
     name: "gate-not-moved",
     module: "coordination",
     description:
-      "After a lost answer it is only looked whether the write was made: one that is still on its way comes later.",
+      "After a lost response, the client checks whether the write was applied but does not fence it off, so it can still be applied later.",
     source: "client/session/exactly-once-writer.ts; etcd-io/jetcd retries",
     engine: "any",
     profile: "lost answers",
@@ -159,7 +162,7 @@ export const recipes: readonly Mutant[] = [
   {
     name: "place-not-left",
     module: "coordination",
-    description: "Who gives up waiting keeps its place in the line: all behind it wait for one who will never come.",
+    description: "A waiter that gives up leaves its key in the wait queue, which blocks all later waiters.",
     source: "etcd-io/etcd#8626, keys of cancelled waiters",
     engine: "any",
     profile: "recipes",
@@ -170,7 +173,7 @@ export const recipes: readonly Mutant[] = [
   {
     name: "late-place-kept",
     module: "coordination",
-    description: "Who gives up before it is known whether it got a place does not go back to leave it.",
+    description: "A waiter that gives up before it knows whether its key was created never deletes that key.",
     source: "client/session/exactly-once-writer.ts",
     engine: "any",
     profile: "lost answers",
@@ -185,7 +188,8 @@ export const recipes: readonly Mutant[] = [
   {
     name: "semaphore-lets-in-too-many",
     module: "coordination",
-    description: "A semaphore lets in whoever comes while any permit is free, however many it wants.",
+    description:
+      "A semaphore admits a client whenever at least one permit is free, however many permits the client requests.",
     source: "client/coordination/semaphore.ts",
     engine: "any",
     profile: "recipes",
@@ -201,7 +205,7 @@ export const recipes: readonly Mutant[] = [
     name: "guard-not-checked",
     module: "coordination",
     description:
-      "A guarded write is made whether or not the lock is held still: a paused holder overwrites what the next one wrote.",
+      "A guarded write does not check that the lock is still held, so a paused holder overwrites the next holder's write.",
     source: "Burrows 2006, Chubby's sequencers",
     engine: "any",
     profile: "late answers",

@@ -8,7 +8,7 @@ export const replica: readonly Mutant[] = [
   {
     name: "sent-one-write-early",
     module: "replica",
-    description: "A message that promises something leaves when the write before the one it needs is on the disk.",
+    description: "A message is sent one write too early, before the write that it depends on is durable.",
     source: "etcd-io/raft rawnode.go (messages after Ready is persisted); lni/dragonboat engine.go ordering",
     engine: "any",
     profile: "leaders that fall",
@@ -23,8 +23,7 @@ export const replica: readonly Mutant[] = [
   {
     name: "forward-taken-twice",
     module: "replica",
-    description:
-      "A leader does not know which forwarded batches it has logged: one that is sent again is applied twice.",
+    description: "A leader does not deduplicate forwarded batches, so a batch that is resent is applied twice.",
     source: "Raft thesis §6.3; Jepsen Redis-Raft (2020), duplicated requests",
     engine: "any",
     profile: "broken links",
@@ -39,7 +38,8 @@ export const replica: readonly Mutant[] = [
   {
     name: "forward-of-new-boot-refused",
     module: "replica",
-    description: "A restarted member counts from one again and is taken for old: its clients' writes all time out.",
+    description:
+      "The leader mistakes a restarted member's new sequence numbers for duplicates, so all writes through that member time out.",
     source: "Raft thesis §6.3 (session ids); omnipaxos#67 (session numbers)",
     engine: "any",
     profile: "leaders that fall",
@@ -55,7 +55,7 @@ export const replica: readonly Mutant[] = [
     name: "batch-of-former-life-answers",
     module: "replica",
     description:
-      "A batch of this member's life before the restart answers a new call: it is told of a result that is not its own.",
+      "A batch from the member's previous incarnation completes a new call, so the caller receives another request's result.",
     source: "Raft thesis §6.3; etcd-io/etcd pkg/idutil (ids differ between two lives)",
     engine: "any",
     profile: "leaders that fall",
@@ -71,7 +71,7 @@ export const replica: readonly Mutant[] = [
     name: "proposed-again-too-soon",
     module: "replica",
     description:
-      "A change of leader sends all that is in flight again, although the old entry may still be committed: twice.",
+      "A leader change re-proposes all in-flight batches although the old entries may still commit, so they can be applied twice.",
     source: "etcd-io/raft drops of proposals on leader change; Jepsen etcd 3.4.3 (duplicated transactions on retry)",
     engine: "any",
     profile: "leaders that fall",
@@ -88,7 +88,7 @@ export const replica: readonly Mutant[] = [
     name: "proposals-outlive-snapshot",
     module: "replica",
     description:
-      "What was in flight when a snapshot replaced the state, which may hold its effect, is proposed once more.",
+      "Proposals that were in flight when a snapshot was installed are proposed again, although the snapshot may already include them.",
     source: "Raft thesis §6.3 (sessions are part of the snapshot); etcd-io/etcd#13766",
     engine: "any",
     profile: "late members",
@@ -103,7 +103,8 @@ export const replica: readonly Mutant[] = [
   {
     name: "unknown-outcome-refused",
     module: "replica",
-    description: "A write in flight when the leader is lost is answered as one that had no effect; then it is applied.",
+    description:
+      "A write that is in flight when the leader is lost is reported as a definite failure, but is applied later.",
     source: "Jepsen, definite and indefinite errors (etcd 3.4.3, Redis-Raft)",
     engine: "any",
     profile: "impatient members",
@@ -120,7 +121,8 @@ export const replica: readonly Mutant[] = [
   {
     name: "read-before-applied",
     module: "replica",
-    description: "A read is answered when its index is known, before this member has applied everything up to it.",
+    description:
+      "A read is served as soon as its read index is known, before the member has applied the log up to that index.",
     source: "etcd-io/etcd#3879; Raft thesis §6.4 step 4",
     engine: "any",
     profile: "leaders that fall",
@@ -136,7 +138,7 @@ export const replica: readonly Mutant[] = [
     name: "snapshot-frozen-late",
     module: "replica",
     description:
-      "A snapshot holds more than its index says: after a restart from it, entries are applied a second time.",
+      "A snapshot includes entries beyond its index, so they are applied a second time after a restart from it.",
     source: "etcd-io/etcd#13766 and PR#13854 (applied index and state in one write)",
     engine: "any",
     profile: "late members",
@@ -151,7 +153,7 @@ export const replica: readonly Mutant[] = [
   {
     name: "snapshot-chunk-anywhere",
     module: "replica",
-    description: "A chunk of a snapshot is appended wherever it belongs: one that comes twice shifts all that follow.",
+    description: "A snapshot chunk is appended regardless of its offset, so a duplicate chunk shifts all later data.",
     source: "Raft paper §7, InstallSnapshot step 3 (offset); dqlite test_snapshot.c",
     engine: "any",
     profile: "broken transfers",
@@ -166,7 +168,8 @@ export const replica: readonly Mutant[] = [
   {
     name: "two-snapshots-in-one",
     module: "replica",
-    description: "Chunks of a newer snapshot are appended to the older one under way: a file made of two states.",
+    description:
+      "Chunks of a newer snapshot are appended to a partially received older one, so the file mixes two states.",
     source: "etcd-io/etcd#18055, #20657 (two snapshots in quick succession)",
     engine: "any",
     profile: "broken transfers",
@@ -182,7 +185,7 @@ export const replica: readonly Mutant[] = [
     name: "results-shifted-by-error",
     module: "replica",
     description:
-      "A command that fails leaves no result in its batch: the callers behind it get their neighbours' results.",
+      "A failed command is omitted from its batch's results, so later callers receive the results of other commands.",
     source: "Jepsen Redis-Raft (2020), answers to other requests",
     engine: "any",
     profile: "leaders that fall",

@@ -24,7 +24,7 @@ export const replication: readonly Mutant[] = [
     name: "ack-before-durable",
     module: "consensus",
     description:
-      "A follower acknowledges entries that are on their way to its disk: a crash of two loses what was answered.",
+      "A follower acknowledges entries before they are durable, so a crash of two members can lose acknowledged writes.",
     source: "Raft thesis §10.2.1; etcd-io/raft raft.go `send` (msgsAfterAppend)",
     engine: "raft",
     patches: [
@@ -39,7 +39,7 @@ export const replication: readonly Mutant[] = [
     name: "leader-counts-itself-early",
     module: "consensus",
     description:
-      "A leader counts its own copy before it is on its disk: in a cluster of one every acknowledged write may be lost.",
+      "A leader counts its own copy before it is durable, so a single-member cluster can lose any acknowledged write.",
     source: "etcd-io/etcd#14370",
     engine: "raft",
     patches: [
@@ -54,7 +54,7 @@ export const replication: readonly Mutant[] = [
     name: "durable-index-aba",
     module: "consensus",
     description:
-      "A write that was overtaken by a truncation still counts as the place where it was: durable before it is.",
+      "A write in flight during a truncation still advances the durable index, so the replacement entries count as durable too early.",
     source: "etcd-io/raft testdata/async_storage_writes_append_aba_race.txt",
     engine: "raft",
     profile: "tails of old leaders",
@@ -70,7 +70,7 @@ export const replication: readonly Mutant[] = [
     name: "duplicate-append-truncates",
     module: "consensus",
     description:
-      "A late append drops what follows the entries in it, although they are the same: acknowledged entries go.",
+      "A delayed append truncates the log although its entries match, so acknowledged entries after them are lost.",
     source: "Raft paper, figure 2, AppendEntries step 3; microsoft/CCF#5674",
     engine: "raft",
     patches: [
@@ -84,8 +84,7 @@ export const replication: readonly Mutant[] = [
   {
     name: "truncation-below-commit",
     module: "consensus",
-    description:
-      "An append that begins in what is committed replaces it: committed entries are dropped and written anew.",
+    description: "An append that starts below the commit index truncates committed entries and writes them again.",
     source: "etcd-io/raft handleAppendEntries (index below committed); etcd-io/etcd#13509",
     engine: "raft",
     patches: [
@@ -105,8 +104,7 @@ export const replication: readonly Mutant[] = [
   {
     name: "conflict-not-truncated",
     module: "consensus",
-    description:
-      "A follower keeps its own entries where the leader's differ, and acknowledges the leader's: logs diverge.",
+    description: "A follower keeps its conflicting entries but acknowledges the leader's, so the logs diverge.",
     source: "Raft paper §5.3, figure 7",
     engine: "raft",
     patches: [
@@ -121,7 +119,7 @@ export const replication: readonly Mutant[] = [
     name: "append-commits-unseen",
     module: "consensus",
     description:
-      "A follower takes the leader's commit index for all it holds, also behind what the message proved to match.",
+      "A follower applies the leader's commit index to its whole log, beyond the entries that the append proved to match.",
     source: "Raft paper, figure 2: min(leaderCommit, index of last *new* entry)",
     engine: "raft",
     profile: "tails of old leaders",
@@ -137,7 +135,7 @@ export const replication: readonly Mutant[] = [
     name: "heartbeat-commits-unseen",
     module: "consensus",
     description:
-      "A heartbeat's commit index is believed without a look at the entry there: a divergent tail is applied.",
+      "A follower accepts a heartbeat's commit index without checking the entry at that index, so it applies a divergent tail.",
     source: "etcd-io/raft bcastHeartbeat (min(match, committed)); etcd-io/etcd#10166",
     engine: "raft",
     patches: [
@@ -152,8 +150,7 @@ export const replication: readonly Mutant[] = [
   {
     name: "snapshot-goes-back",
     module: "consensus",
-    description:
-      "A snapshot that is older than what is committed here is installed all the same: the state goes back in time.",
+    description: "A follower installs a snapshot that is older than its commit index, so its state is rolled back.",
     source: "etcd-io/raft TestRestoreIgnoreSnapshot; databendlabs/openraft#1930",
     engine: "raft",
     patches: [
@@ -173,7 +170,7 @@ export const replication: readonly Mutant[] = [
     name: "snapshot-without-configuration",
     module: "consensus",
     description:
-      "An installed snapshot leaves the old configuration in force: the member votes and counts with the wrong peers.",
+      "Installing a snapshot keeps the old configuration, so the member uses the wrong membership for votes and quorums.",
     source: "etcd-io/raft TestRestore*; dqlite test_snapshot.c",
     engine: "raft",
     patches: [
@@ -187,7 +184,7 @@ export const replication: readonly Mutant[] = [
   {
     name: "failed-snapshot-never-repeated",
     module: "consensus",
-    description: "A snapshot that did not arrive is taken for one still on its way: its follower never catches up.",
+    description: "A failed snapshot transfer is treated as still in progress, so the follower never catches up.",
     source: "etcd-io/raft ReportSnapshot; databendlabs/openraft#1828",
     engine: "raft",
     patches: [
@@ -203,7 +200,7 @@ export const replication: readonly Mutant[] = [
     name: "lost-probe-never-repeated",
     module: "consensus",
     description:
-      "The answer to a heartbeat does not open a paused probe again: a lost message leaves the follower behind for ever.",
+      "A heartbeat response does not resume a paused probe, so one lost message leaves the follower behind forever.",
     source: "etcd-io/raft testdata/heartbeat_resp_recovers_from_probing.txt",
     engine: "raft",
     patches: [

@@ -8,7 +8,7 @@ export const server: readonly Mutant[] = [
     name: "progress-before-events",
     module: "server",
     description:
-      "Progress is told up to the newest revision while events before it still wait: caches miss them for good.",
+      "A progress notification reports the latest revision while earlier events are still queued, so caches miss those events permanently.",
     source: "etcd-io/etcd#15220",
     engine: "any",
     profile: "watches",
@@ -34,7 +34,7 @@ export const server: readonly Mutant[] = [
     name: "held-watcher-forgotten",
     module: "server",
     description:
-      "A watcher that was held back for a slow client is not taken up again when it reads: it hears nothing any more.",
+      "A watcher that was paused for a slow client is not resumed when the client catches up, so it receives no more events.",
     source: "etcd-io/etcd#15402, #16839 (unsynced watchers that never sync)",
     engine: "any",
     profile: "watches",
@@ -49,7 +49,7 @@ export const server: readonly Mutant[] = [
   {
     name: "events-lost-on-full-stream",
     module: "server",
-    description: "Events for a stream that has no room are dropped instead of kept until it has.",
+    description: "Events for a full stream are dropped instead of being queued until it drains.",
     source: "etcd-io/etcd#17529; etcd-io/etcd#18879",
     engine: "any",
     profile: "quiet watches",
@@ -64,7 +64,7 @@ export const server: readonly Mutant[] = [
   {
     name: "cancelled-watcher-goes-on",
     module: "server",
-    description: "A cancelled watcher is told further events after the word that it is cancelled.",
+    description: "A watcher receives further events after its cancellation has been confirmed.",
     source: "etcd-io/etcd watch.go (closing map of cancelled ids); etcd API: canceled is the last message",
     engine: "any",
     profile: "watches",
@@ -73,7 +73,8 @@ export const server: readonly Mutant[] = [
   {
     name: "read-only-txn-as-it-is",
     module: "server",
-    description: "A transaction that only reads is answered from what this member has: it shows the past.",
+    description:
+      "A read-only transaction is served from local state without a read index, so it can return stale data.",
     source: "Jepsen etcd 3.4.3; etcd-io/etcd isTxnSerializable",
     engine: "any",
     profile: "leaders that fall",
@@ -88,7 +89,7 @@ export const server: readonly Mutant[] = [
   {
     name: "follower-reads-as-it-is",
     module: "server",
-    description: "A member that knows a leader answers reads at once, without asking it how far the others are.",
+    description: "A member that knows a leader serves linearizable reads immediately, without requesting a read index.",
     source: "Consul default reads, hashicorp/consul#2644; Jepsen Consul (2014)",
     engine: "any",
     profile: "leaders that fall",
@@ -104,7 +105,7 @@ export const server: readonly Mutant[] = [
     name: "second-member-waits-for-commit",
     module: "server",
     description:
-      "Who wants to join is told of its addition only when that is committed, which may need its vote: of two, always.",
+      "A joining member learns of its addition only after it commits. The commit may need that member's vote, and always does with two members.",
     source: "Found here by the simulator, seed 102",
     engine: "any",
     profile: "changing members",

@@ -7,7 +7,8 @@ export const storage: readonly Mutant[] = [
   {
     name: "append-not-synced",
     module: "storage",
-    description: "A batch counts as durable when the system has it: a power failure of all takes acknowledged writes.",
+    description:
+      "A batch counts as durable once it is in the page cache, so a cluster-wide power failure loses acknowledged writes.",
     source: "etcd-io/etcd#14143 (lazyfs); Jepsen etcd 3.4.3",
     engine: "any",
     profile: "power failures",
@@ -23,7 +24,7 @@ export const storage: readonly Mutant[] = [
     name: "directory-not-synced",
     module: "storage",
     description:
-      "A new segment's name is not made durable: a power failure takes the file and all that was synced into it.",
+      "The directory is not synced after a segment is created, so a power failure can lose the file and all data synced to it.",
     source: "etcd-io/etcd#6368; Pillai et al., All file systems are not created equal (OSDI 2014)",
     engine: "any",
     profile: "power failures",
@@ -38,7 +39,8 @@ export const storage: readonly Mutant[] = [
   {
     name: "snapshot-not-synced",
     module: "storage",
-    description: "A snapshot is published, and the log behind it released, before its content is on the disk.",
+    description:
+      "A snapshot is published, and the log that it covers is released, before the snapshot's content is durable.",
     source: "etcd-io/etcd#10219; Pillai et al. (OSDI 2014), rename without fsync",
     engine: "any",
     profile: "power failures",
@@ -53,8 +55,7 @@ export const storage: readonly Mutant[] = [
   {
     name: "snapshot-name-not-synced",
     module: "storage",
-    description:
-      "A snapshot's new name is not made durable before the log is released: a power failure leaves neither.",
+    description: "A snapshot's rename is not synced before the log is released, so a power failure can lose both.",
     source: "etcd-io/etcd#6368; canonical/dqlite#309",
     engine: "any",
     profile: "power failures",
@@ -70,7 +71,7 @@ export const storage: readonly Mutant[] = [
     name: "log-released-early",
     module: "storage",
     description:
-      "The log is released when its snapshot is written, before it is published: a crash in between leaves a gap.",
+      "The log is released after its snapshot is written but before it is published, so a crash in between leaves a gap.",
     source: "etcd-io/etcd#10219; canonical/dqlite#309",
     engine: "any",
     profile: "short logs",
@@ -96,7 +97,7 @@ export const storage: readonly Mutant[] = [
     name: "released-one-too-many",
     module: "storage",
     description:
-      "A segment goes although the first entry behind the snapshot is in it: at the next start the log has a gap.",
+      "A segment is deleted although it contains the first entry after the snapshot, so the log has a gap at the next start.",
     source: "canonical/dqlite#589; apache/zookeeper ZOOKEEPER-4882 (a hole after rejoining)",
     engine: "any",
     profile: "short logs",
@@ -112,7 +113,7 @@ export const storage: readonly Mutant[] = [
     name: "recovered-batch-not-reaffirmed",
     module: "storage",
     description:
-      "What a killed process had written and not synced is read by the next start, said to be durable, and then lost.",
+      "Recovery does not sync the data that a killed process left unsynced. That data is reported as durable and can still be lost.",
     source: "Found here by the simulator, seed 1043; Rebello et al. (ATC 2020)",
     engine: "any",
     profile: "power failures",
@@ -128,7 +129,7 @@ export const storage: readonly Mutant[] = [
     name: "state-left-in-old-segment",
     module: "storage",
     description:
-      "A new segment does not repeat the engine's state: when the old ones go, epoch and vote are forgotten.",
+      "A new segment does not repeat the engine's state, so the epoch and vote are lost when the old segments are deleted.",
     source: "etcd-io/etcd server/storage/wal `cut` (hard state in each segment); etcd-io/etcd#10219",
     engine: "any",
     profile: "power failures",
@@ -144,7 +145,7 @@ export const storage: readonly Mutant[] = [
     name: "torn-batch-taken",
     module: "storage",
     description:
-      "The data of a record is not checked against its checksum: half of a torn or rotten batch is taken for good.",
+      "A record's data is not verified against its checksum, so a torn or corrupted batch is accepted as valid.",
     source: "etcd-io/etcd#6515; Ganesan et al., Redundancy does not imply fault tolerance (FAST 2017)",
     engine: "any",
     profile: "rotten logs",
@@ -160,7 +161,7 @@ export const storage: readonly Mutant[] = [
     name: "middle-damage-truncated",
     module: "storage",
     description:
-      "Damage in front of later batches is cut off like a torn tail: acknowledged entries go, and nobody is told.",
+      "Corruption in the middle of the log is truncated like a torn tail, so acknowledged entries are silently lost.",
     source:
       "dqlite uv_segment.c uvSegmentLoadOpen; logcabin SegmentedLog loadOpenSegment; Alagappan et al. (FAST 2018)",
     engine: "any",
@@ -177,7 +178,7 @@ export const storage: readonly Mutant[] = [
     name: "tail-hint-ignored",
     module: "storage",
     description:
-      "A log that ends before what was known to be durable is believed: a rotten last batch passes for a torn one.",
+      "Recovery trusts a log that ends before the position known to be durable, so a corrupted last batch is mistaken for a torn one.",
     source: "Alagappan et al., Protocol-Aware Recovery (FAST 2018); tigerbeetle recovering_head",
     engine: "any",
     profile: "rotten logs",
@@ -193,7 +194,7 @@ export const storage: readonly Mutant[] = [
     name: "snapshot-not-verified",
     module: "storage",
     description:
-      "A snapshot's blocks are not checked against their checksums: flipped bits become the state, and are sent on.",
+      "A snapshot's blocks are not verified against their checksums, so corrupted data is loaded and sent to other members.",
     source: "Ganesan et al. (FAST 2017); etcd-io/etcd#13766 discussion of silent corruption",
     engine: "any",
     profile: "rotten disks",
@@ -213,7 +214,8 @@ export const storage: readonly Mutant[] = [
   {
     name: "write-lost-on-full-disk",
     module: "storage",
-    description: "A batch that does not fit is given up instead of tried again, and those behind it count as the log.",
+    description:
+      "A batch that does not fit on the disk is dropped instead of retried, and the log continues with the later batches.",
     source: "etcd-io/etcd#3068; canonical/dqlite#309",
     engine: "any",
     profile: "full disks",
@@ -228,7 +230,8 @@ export const storage: readonly Mutant[] = [
   {
     name: "sync-error-repeated",
     module: "storage",
-    description: "A failed sync is asked for again, and succeeds, because the pages that it could not write are gone.",
+    description:
+      "A failed sync is retried, and the retry succeeds only because the kernel has discarded the pages that it could not write.",
     source: "Rebello et al., Can applications recover from fsync failures? (ATC 2020); cockroachdb/cockroach#37102",
     engine: "any",
     profile: "failing syncs",

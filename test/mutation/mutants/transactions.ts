@@ -21,7 +21,7 @@ function mutant(
 export const transactions: readonly Mutant[] = [
   mutant(
     "commit-said-before-durable",
-    "The coordinator tells that it is committed before its record is on disk: a crash forgets it, and others are told to abort.",
+    "The coordinator announces a commit before its record is durable. After a crash, it tells the remaining participants to abort.",
     rStar,
     coordinator2,
     'force({ type: "committed", epoch, participants: yes })',
@@ -29,7 +29,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "promise-not-durable",
-    "A participant says yes while its promise is still on its way to the disk: a crash takes it back after all was committed.",
+    "A participant votes yes before its prepare record is durable, so a crash loses its branch of a committed transaction.",
     rStar,
     participant2,
     'force({ type: "prepared", epoch })',
@@ -37,7 +37,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "forgotten-vote",
-    "The coordinator does not wait for the last vote: it commits what one participant never promised.",
+    "The coordinator does not wait for the last vote, so it commits although one participant never voted yes.",
     textbook,
     coordinator2,
     "voted.yes.length + voted.readOnly.length < voted.participants.length",
@@ -45,7 +45,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "duplicate-promise-counted",
-    "Votes are counted, not collected: a yes that arrives twice stands for a participant that has not voted.",
+    "Votes are not deduplicated by participant, so a duplicated yes is counted for a participant that has not voted.",
     textbook,
     coordinator2,
     "  if (phase.yes.includes(from) || phase.readOnly.includes(from)) return stay(state);\n",
@@ -53,7 +53,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "refusal-counted-as-vote",
-    "A no is counted with those that change nothing: what a participant has refused is committed by the others.",
+    "A no vote is counted as read-only, so the other participants commit a transaction that one participant refused.",
     textbook,
     coordinator2,
     'if (vote === "no") return abort(state, { ...phase, participants: without(phase.participants, [from]) });\n  const voted: Preparing = { ...phase, [vote]: withProcess(phase[vote], from) };',
@@ -61,7 +61,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "reused-transaction-epoch",
-    "After a crash the coordinator uses an epoch again: late votes about the former transaction count for the next one.",
+    "The coordinator reuses an epoch after a crash, so late votes for the previous transaction count for the next one.",
     "Kafka KIP-890; https://jepsen.io/analyses/bufstream-0.1.0",
     coordinator2,
     "used: reserved, reserved, resendAt",
@@ -69,7 +69,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "epoch-not-durable",
-    "An epoch is used while its reservation is on its way to the disk: a crash makes the coordinator use it again.",
+    "An epoch is used before its reservation is durable, so the coordinator reuses it after a crash.",
     "Kafka KIP-890",
     coordinator2,
     'force<Record>({ type: "reserved", epoch: reserved })',
@@ -77,7 +77,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "late-vote-of-older-epoch",
-    "A vote counts for whatever transaction is under way: a late yes about the former one commits what was not promised.",
+    "The coordinator ignores a vote's epoch, so a late yes for the previous transaction can commit the current one.",
     "Kafka KIP-890; https://jepsen.io/analyses/bufstream-0.1.0",
     coordinator2,
     'phase.name === "preparing" && phase.epoch === epoch && phase.participants',
@@ -85,7 +85,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "late-commit-of-older-epoch",
-    "A commit is carried out whatever epoch it is about: a delayed one commits a later transaction that is then aborted.",
+    "A participant ignores a commit's epoch, so a delayed commit message commits a later transaction that is then aborted.",
     "https://jepsen.io/analyses/bufstream-0.1.0",
     participant2,
     'if (phase.name === "prepared" && phase.epoch === epoch) return commit(options, epoch);',
@@ -93,7 +93,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "abort-after-commit-record",
-    "A coordinator whose patience ends aborts although it has decided: some have committed already.",
+    "The coordinator aborts on a timeout after it has decided to commit, although some participants have already committed.",
     textbook,
     coordinator2,
     '  if (due === "limit" && phase.name === "preparing") return abort(state, phase);',
@@ -101,7 +101,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "commit-forgotten-too-early",
-    "The coordinator forgets a commit with the first acknowledgement: who asks later is told to abort.",
+    "The coordinator forgets a commit after the first acknowledgement, so a participant that asks later is told to abort.",
     rStar,
     coordinator2,
     '  if (waiting.length > 0) return stay({ ...state, phase: { ...phase, waiting } });\n  return toIdle(state, [note({ type: "ended", epoch })]);',
@@ -109,7 +109,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "undecided-presumed-aborted",
-    "Who asks while the votes are still counted is told to abort: the others may yet commit.",
+    "A participant that asks for the outcome during voting is told to abort, although the others may still commit.",
     rStar,
     coordinator2,
     'if (phase.name === "idle" || phase.epoch !== epoch) return answer(state, from, epoch, "aborted");\n  return phase.name === "committing" ? answer(state, from, epoch, "committed") : stay(state);',
@@ -117,7 +117,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "lone-aborter",
-    "A participant in doubt runs out of patience and aborts on its own, after it has promised not to.",
+    "An in-doubt participant aborts unilaterally on a timeout, after it has voted yes.",
     "heuristic decisions, X/Open XA specification §2.3.3",
     participant2,
     '  if (phase.name !== "prepared") return stay(state);\n  return {\n    state: { ...state, resendAt',
@@ -125,7 +125,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "recovery-forgets-promise",
-    "A participant that comes back does not remember what it has promised, and never commits what the others have.",
+    "A restarted participant forgets its prepared transaction, and never commits it although the others have.",
     rStar,
     participant2,
     "  if (prepared === 0) return { state, effects: redo };",
@@ -133,7 +133,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "reader-is-part-of-the-decision",
-    "The votes of those that change nothing are taken for promises: all readers, and one that has not voted is left out.",
+    "A transaction with exactly one yes vote is treated as read-only, so the commit is neither logged nor sent to that participant.",
     rStar,
     coordinator2,
     "  if (yes.length === 0) return toIdle(state, [committed]);",
@@ -141,7 +141,7 @@ export const transactions: readonly Mutant[] = [
   ),
   mutant(
     "delegated-is-aborted",
-    "The coordinator gives up the only participant after a while and says that it is aborted, while that one commits.",
+    "The coordinator times out on the sole participant and reports an abort, while that participant commits.",
     rStar,
     coordinator2,
     '  if (due === null || phase.name === "idle") return stay(state);',

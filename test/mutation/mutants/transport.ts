@@ -8,7 +8,7 @@ export const transport: readonly Mutant[] = [
     name: "greeting-without-deadline",
     module: "transport",
     description:
-      "A peer that takes the connection and says nothing is waited for without end: the link never comes back.",
+      "The handshake has no effective timeout, so a link never recovers if the peer accepts the connection and stays silent.",
     source: "etcd-io/etcd rafthttp (dial and read timeouts of peer streams)",
     engine: "any",
     profile: "broken links",
@@ -23,8 +23,7 @@ export const transport: readonly Mutant[] = [
   {
     name: "silent-link-kept",
     module: "transport",
-    description:
-      "A link on which nothing comes back is taken for whole: a connection that died half-way is never replaced.",
+    description: "A link that receives no traffic is considered healthy, so a half-open connection is never replaced.",
     source: "etcd-io/etcd rafthttp (link heartbeats against half-open connections); hashicorp/yamux keepalives",
     engine: "any",
     profile: "broken links",
@@ -45,7 +44,7 @@ export const transport: readonly Mutant[] = [
     name: "link-gives-up",
     module: "transport",
     description:
-      "After a few attempts in vain a link is not tried any more: a partition that ends stays for that pair.",
+      "A link stops reconnecting after a few failed attempts, so the two members stay disconnected after a partition heals.",
     source: "hazelcast/hazelcast#20319 (never recovers after a majority was lost)",
     engine: "any",
     profile: "broken links",
@@ -62,7 +61,8 @@ export const transport: readonly Mutant[] = [
   {
     name: "unknown-member-turned-away",
     module: "transport",
-    description: "A member that is not in the list yet is turned away: who was added and leads cannot tell the others.",
+    description:
+      "Connections from members that are not in the local member list are refused, so a newly added leader cannot reach lagging members.",
     source: "Raft thesis §4.2.1 (servers answer requests of leaders that are not in their configuration)",
     engine: "any",
     profile: "changing members",
@@ -78,7 +78,7 @@ export const transport: readonly Mutant[] = [
     name: "unknown-member-not-dialled-back",
     module: "transport",
     description:
-      "A member hears a leader that its log does not name, and cannot answer: after an absence it stays behind for good.",
+      "A member does not dial back a leader that is missing from its log's membership, so it cannot respond and never catches up.",
     source: "etcd-io/etcd rafthttp (AddRemote, X-PeerURLs: streams from members that are not known yet)",
     engine: "any",
     profile: "changing members",
@@ -94,7 +94,7 @@ export const transport: readonly Mutant[] = [
     name: "removed-member-not-told",
     module: "transport",
     description:
-      "Who comes back after its removal is taken in like anybody: nobody tells it, and it asks for votes for ever.",
+      "A removed member that reconnects is accepted without being told of its removal, so it requests votes forever.",
     source: "Found here by the simulator, seed 1; etcd-io/etcd rafthttp (removed members get 410 Gone)",
     engine: "any",
     profile: "changing members",

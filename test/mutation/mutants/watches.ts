@@ -7,7 +7,7 @@ export const watches: readonly Mutant[] = [
   {
     name: "watch-overtaken-by-compaction",
     module: "keyspace",
-    description: "A watcher that a compaction overtakes goes on behind it, without a word of what it missed.",
+    description: "A watcher whose next revision has been compacted silently skips ahead instead of being cancelled.",
     source: "etcd-io/etcd#18089, #17529; etcd API: a compacted watch is canceled",
     engine: "any",
     profile: "watches",
@@ -28,7 +28,8 @@ export const watches: readonly Mutant[] = [
   {
     name: "paused-watch-overtaken",
     module: "keyspace",
-    description: "A watcher of a slow client whose history is compacted meanwhile goes on where history begins now.",
+    description:
+      "A slow client's paused watcher silently resumes at the compaction revision if its history was compacted in the meantime.",
     source: "etcd-io/etcd#17529, #15402 (starved watch streams)",
     engine: "any",
     profile: "watches",
@@ -43,7 +44,7 @@ export const watches: readonly Mutant[] = [
   {
     name: "future-watch-told-early",
     module: "keyspace",
-    description: "A watch that begins at a later revision is told of all from now on.",
+    description: "A watch with a future start revision receives all events from the current revision on.",
     source: "etcd-io/etcd#20221",
     engine: "any",
     profile: "watches",
@@ -60,7 +61,7 @@ export const watches: readonly Mutant[] = [
   {
     name: "watch-gap-at-snapshot",
     module: "keyspace",
-    description: "When a snapshot replaces the state, watchers jump to its revision: what lies between is never told.",
+    description: "When a snapshot is installed, watchers skip to its revision and never receive the events in between.",
     source: "etcd-io/etcd#15271; etcd-io/etcd watchableStore Restore (synced watchers become unsynced)",
     engine: "any",
     profile: "late members",
@@ -79,7 +80,7 @@ export const watches: readonly Mutant[] = [
     name: "watch-of-replaced-state",
     module: "replica",
     description:
-      "After a snapshot was installed, watchers still look at the state that it replaced: they hear nothing any more.",
+      "After a snapshot is installed, watchers stay attached to the replaced keyspace and receive no more events.",
     source: "etcd-io/etcd#15271",
     engine: "any",
     profile: "late members",
@@ -95,7 +96,7 @@ export const watches: readonly Mutant[] = [
     name: "catch-up-skips-passenger",
     module: "keyspace",
     description:
-      "A watcher that catches up takes one along that is a revision behind it, which is then never told of that one.",
+      "A watcher that is catching up is merged with one that is a revision behind, so the latter misses that revision.",
     source: "etcd-io/etcd syncWatchers (minimum revision of a group); etcd-io/etcd#17529",
     engine: "any",
     profile: "paused watches",
@@ -116,7 +117,7 @@ export const watches: readonly Mutant[] = [
   {
     name: "events-lost-when-paused",
     module: "keyspace",
-    description: "A watcher whose client was too slow goes on one revision too far, and that one is never told.",
+    description: "A watcher that was paused for a slow client resumes one revision too late, and misses that revision.",
     source: "etcd-io/etcd#17529 (events lost on stream starvation)",
     engine: "any",
     profile: "watches",

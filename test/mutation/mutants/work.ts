@@ -15,7 +15,7 @@ export const work: readonly Mutant[] = [
     name: "ack-without-fence",
     module: "work",
     description:
-      "A consumer says what becomes of a message without a look whether it has it still: one whose time is over acknowledges what another works on.",
+      "A consumer settles a message without checking its claim, so after the claim expires it acknowledges a message that another consumer holds.",
     source: "Amazon SQS, receipt handles; Kleppmann 2016, how to do distributed locking",
     engine: "any",
     profile: "queues",
@@ -41,7 +41,7 @@ export const work: readonly Mutant[] = [
     name: "claim-without-compare",
     module: "work",
     description:
-      "A message is claimed by whoever saw it free, without a look whether another was quicker: two have it.",
+      "A consumer claims a message without checking that it is still unclaimed, so two consumers can hold it at once.",
     source: "docs/internals/work.md; Redis lists with a separate mark of who works",
     engine: "any",
     profile: "queues",
@@ -56,7 +56,7 @@ export const work: readonly Mutant[] = [
   {
     name: "retried-goes-behind",
     module: "work",
-    description: "A message of a key that is to be tried again is left for later, and those behind it come first.",
+    description: "A message that awaits a retry does not block its message group, so later messages overtake it.",
     source: "Amazon SQS, FIFO queues: a message group stands still until its first message is gone",
     engine: "any",
     profile: "lines",
@@ -72,7 +72,7 @@ export const work: readonly Mutant[] = [
     name: "order-by-clocks",
     module: "work",
     description:
-      "The place of a message in its line is by its sender's clock alone: one that was sent later comes first when clocks differ.",
+      "A message's position in its group depends only on the sender's clock, so clock skew can reorder messages.",
     source: "Lamport 1978, time, clocks, and the ordering of events",
     engine: "any",
     profile: "lines",
@@ -89,7 +89,7 @@ export const work: readonly Mutant[] = [
     name: "line-left-with-messages",
     module: "work",
     description:
-      "Who is done with a line takes its mark away without a look whether something came meanwhile: nobody looks there again.",
+      "A consumer deletes a drained group's marker without checking for new messages, so those messages are never delivered.",
     source: "docs/internals/work.md; lost wake-ups",
     engine: "any",
     profile: "lines",
@@ -101,7 +101,7 @@ export const work: readonly Mutant[] = [
     name: "id-not-compared",
     module: "work",
     description:
-      "Whether an id was used is not looked at in the transaction that sends: what is sent twice is there twice.",
+      "The send transaction does not check the deduplication ID, so a message that is sent twice is enqueued twice.",
     source: "Amazon SQS, deduplication ids",
     engine: "any",
     profile: "queues",
@@ -110,7 +110,8 @@ export const work: readonly Mutant[] = [
   {
     name: "attempts-not-counted",
     module: "work",
-    description: "That a message was begun again is not counted: one that kills its consumers comes for ever.",
+    description:
+      "Redeliveries are not counted as attempts, so a message that crashes its consumers is redelivered forever.",
     source: "Amazon SQS, maxReceiveCount; poison messages",
     engine: "any",
     profile: "queues",
@@ -125,7 +126,8 @@ export const work: readonly Mutant[] = [
   {
     name: "claim-outlives-its-session",
     module: "work",
-    description: "A consumer is not told that its session has ended: it works on while others have its messages.",
+    description:
+      "A consumer is not notified when its session ends, so it keeps processing messages that other consumers have claimed.",
     source: "client/work/queue/claim.ts; Kleppmann 2016",
     engine: "any",
     profile: "queues",
@@ -141,7 +143,7 @@ export const work: readonly Mutant[] = [
     name: "retried-in-two-steps",
     module: "work",
     description:
-      "A message that is tried again later is taken away, and put among the delayed ones in a second transaction: who dies in between loses it.",
+      "A delayed retry deletes the message and stores it again in separate transactions, so a crash in between loses it.",
     source: "docs/internals/work.md; RPOPLPUSH against RPOP and LPUSH",
     engine: "any",
     profile: "queues",
@@ -158,7 +160,7 @@ export const work: readonly Mutant[] = [
     name: "effect-before-result",
     module: "work",
     description:
-      "Effects are written before the result, in a transaction of their own: an attempt that dies in between leaves them to be made again.",
+      "A task's effects are committed before its result, in a separate transaction, so a crash in between applies them twice.",
     source: "client/work/tasks/attempt.ts; exactly-once effects",
     engine: "any",
     profile: "tasks",
@@ -173,8 +175,7 @@ export const work: readonly Mutant[] = [
   {
     name: "drained-begins-anew",
     module: "work",
-    description:
-      "A task whose worker gave up draining is taken for one that nobody has begun: its checkpoint is not looked at.",
+    description: "A task that a draining worker released is treated as never started, so its checkpoint is ignored.",
     source: "simulator, seeds 1 and 29 of --work",
     engine: "any",
     profile: "tasks",
@@ -189,7 +190,7 @@ export const work: readonly Mutant[] = [
   {
     name: "task-without-compare",
     module: "work",
-    description: "A task is submitted without a look whether there is one with its id: it is done twice.",
+    description: "A task is submitted without checking for an existing task with the same ID, so it runs twice.",
     source: "client/work/tasks/tasks.ts; idempotency keys",
     engine: "any",
     profile: "tasks",
@@ -205,7 +206,7 @@ export const work: readonly Mutant[] = [
     name: "schedule-moved-before-it-fires",
     module: "work",
     description:
-      "A schedule is moved on before its task is submitted, in a transaction of its own: who dies in between has fired nothing.",
+      "A schedule is advanced in a separate transaction before its task is submitted, so a crash in between skips that run.",
     source: "client/work/schedules/schedules.ts; Kubernetes CronJob limitations",
     engine: "any",
     profile: "schedules",

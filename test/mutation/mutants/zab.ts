@@ -14,7 +14,7 @@ export const zab: readonly Mutant[] = [
     name: "epoch-acknowledged-before-durable",
     module: "consensus",
     description:
-      "An epoch is acknowledged while its acceptance is on its way to the disk: a crash, and a rival gets it, too.",
+      "A member acknowledges an epoch before its acceptance is durable, so after a crash it can accept the same epoch from a rival.",
     source: "Zab (DSN 2011) §V, phase 1; ZooKeeper Learner.registerWithLeader (setAcceptedEpoch before ACKEPOCH)",
     engine: "zab",
     patches: [
@@ -29,7 +29,7 @@ export const zab: readonly Mutant[] = [
     name: "one-epoch-on-disk",
     module: "consensus",
     description:
-      "Only the adopted epoch is kept on disk: who accepted a later one, and restarts, helps the leader of an older one.",
+      "Only the adopted epoch is persisted, so a member that accepted a later epoch can support an older leader after a restart.",
     source: "ZOOKEEPER-335 (acceptedEpoch and currentEpoch became two files)",
     engine: "zab",
     patches: [
@@ -46,7 +46,7 @@ export const zab: readonly Mutant[] = [
     name: "epoch-prepared-before-durable",
     module: "consensus",
     description:
-      "A prospective leader asks others into its epoch, and counts itself, before its own acceptance is on disk.",
+      "A prospective leader proposes its epoch and counts its own acceptance before that acceptance is durable.",
     source: "ZooKeeper Leader.getEpochToPropose (setAcceptedEpoch before LEADERINFO); Zab.tla LeaderProcessCEPOCH",
     engine: "zab",
     patches: [
@@ -65,8 +65,7 @@ export const zab: readonly Mutant[] = [
   {
     name: "rival-gets-the-same-epoch",
     module: "consensus",
-    description:
-      "Who has accepted an epoch from one prospective leader helps another into the same one: two leaders of an epoch.",
+    description: "A member accepts the same epoch from two prospective leaders, so the epoch can have two leaders.",
     source: "ZooKeeper Learner.registerWithLeader (an epoch accepted before is answered with -1, which does not count)",
     engine: "zab",
     patches: [
@@ -86,7 +85,7 @@ export const zab: readonly Mutant[] = [
     name: "longer-zxid-wins",
     module: "consensus",
     description:
-      "Histories are compared by their last zxid, not by the adopted epoch first: what was committed by its adoption goes.",
+      "Histories are compared by last zxid instead of by adopted epoch first, so entries committed by an epoch's adoption can be lost.",
     source: "ZOOKEEPER-1154; Zab (DSN 2011) §V, phase 1 (currentEpoch, then zxid)",
     engine: "zab",
     profile: "tails of old leaders",
@@ -102,7 +101,7 @@ export const zab: readonly Mutant[] = [
     name: "leader-need-not-know-most",
     module: "consensus",
     description:
-      "A prospective leader goes on although somebody who accepted its epoch knows more: what that one knows is dropped.",
+      "A prospective leader continues although a follower that accepted its epoch has a later history, so that follower's entries are dropped.",
     source: "ZooKeeper Leader.waitForEpochAck (follower is ahead of the leader); Zab.tla LeaderProcessACKEPOCH",
     engine: "zab",
     patches: [
@@ -121,7 +120,7 @@ export const zab: readonly Mutant[] = [
     name: "epoch-adopted-before-history",
     module: "consensus",
     description:
-      "A follower takes the new epoch for its own with the first message of the history, and claims what it has not got.",
+      "A follower adopts the new epoch on the first synchronization message, so it claims a history that it does not have yet.",
     source: "ZOOKEEPER-4643 (currentEpoch before the history is on disk)",
     engine: "zab",
     profile: "tails of old leaders",
@@ -141,7 +140,8 @@ export const zab: readonly Mutant[] = [
   {
     name: "newleader-acknowledged-before-durable",
     module: "consensus",
-    description: "NEWLEADER is acknowledged when the history is in memory: it is committed, and a crash takes it.",
+    description:
+      "A follower acknowledges NEWLEADER while the history is only in memory, so a crash can lose committed entries.",
     source: "ZOOKEEPER-4646, ZOOKEEPER-3911 (ACK of NEWLEADER before the transactions are logged)",
     engine: "zab",
     patches: [
@@ -159,7 +159,7 @@ export const zab: readonly Mutant[] = [
     name: "proposal-acknowledged-before-durable",
     module: "consensus",
     description:
-      "A follower acknowledges proposals that are on their way to its disk: what a client was told is lost in a crash.",
+      "A follower acknowledges proposals before they are durable, so a crash can lose a write that was acknowledged to a client.",
     source: "Zab (DSN 2011) §V, phase 3; ZooKeeper SyncRequestProcessor before SendAckRequestProcessor",
     engine: "zab",
     patches: [
@@ -175,7 +175,7 @@ export const zab: readonly Mutant[] = [
   {
     name: "leader-acknowledges-itself-early",
     module: "consensus",
-    description: "A leader counts its own proposals, and its own adoption of the history, before they are on its disk.",
+    description: "A leader counts its own proposals and its own adoption of the history before they are durable.",
     source: "ZooKeeper AckRequestProcessor (the leader's own ACK comes behind its SyncRequestProcessor)",
     engine: "zab",
     patches: [
@@ -195,7 +195,7 @@ export const zab: readonly Mutant[] = [
     name: "leads-by-accepted-epochs",
     module: "consensus",
     description:
-      "A leader begins to serve when a quorum has accepted its epoch; its history is called committed before a quorum has it.",
+      "A leader starts serving once a quorum has accepted its epoch, so it commits its history before a quorum has stored it.",
     source: "ZooKeeper Leader.waitForNewLeaderAck; ZAB 1.0, phase 2 (NEWLEADER is acknowledged by a quorum first)",
     engine: "zab",
     patches: [
@@ -223,7 +223,7 @@ export const zab: readonly Mutant[] = [
     name: "counted-before-adoption",
     module: "consensus",
     description:
-      "A late follower's disk counts before it has adopted the epoch: one who has, and holds less, goes before it.",
+      "A lagging follower counts towards commits before it has adopted the epoch, so a member that has adopted it can win with fewer entries.",
     source:
       "Zab (DSN 2011) §V, phase 2 (a follower takes part from its acknowledgement of NEWLEADER on); Zab.tla LeaderProcessACK",
     engine: "zab",
@@ -239,7 +239,7 @@ export const zab: readonly Mutant[] = [
     name: "uptodate-before-history",
     module: "consensus",
     description:
-      "A follower is told what is committed before it has the leader's history, and commits what it has at those places.",
+      "A follower receives the commit index before it has the leader's history, and commits its own divergent entries at those indexes.",
     source: "ZooKeeper specifications, protocol-spec, issue 1 (COMMIT only to those that acknowledged NEWLEADER)",
     engine: "zab",
     patches: [
@@ -262,7 +262,7 @@ export const zab: readonly Mutant[] = [
     name: "trunc-by-number",
     module: "consensus",
     description:
-      "Where two histories part is told by an index alone: another epoch's entry there is kept, and taken for the leader's.",
+      "The point where two histories diverge is found by index alone, so an entry from another epoch is kept and mistaken for the leader's.",
     source: "ZooKeeper LearnerHandler.syncFollower (no TRUNC across the beginning of an epoch); ZOOKEEPER-3526",
     engine: "zab",
     patches: [
@@ -282,7 +282,7 @@ export const zab: readonly Mutant[] = [
     name: "snapshot-keeps-stale-tail",
     module: "consensus",
     description:
-      "A snapshot that ends within the log leaves it as it is: entries that the leader never had are taken for its own.",
+      "A follower keeps its log if a snapshot's index falls within it, so entries that the leader never had are treated as the leader's.",
     source: "ZOOKEEPER-2845, ZOOKEEPER-3104 (what a follower kept from before its synchronisation)",
     engine: "zab",
     patches: [
@@ -297,7 +297,7 @@ export const zab: readonly Mutant[] = [
     name: "gap-not-noticed",
     module: "consensus",
     description:
-      "A message of a session is missing, and the next is taken if the log is long enough: an old tail stays beneath it.",
+      "A follower ignores a missing message in a session and accepts the next if its log is long enough, so stale entries remain before it.",
     source: "Zab (DSN 2011) §II (channels keep the order); ZOOKEEPER-4925 (Learner.enforceContinuousProposal)",
     engine: "zab",
     profile: "tails of old leaders",
@@ -318,7 +318,7 @@ export const zab: readonly Mutant[] = [
     name: "former-life-acknowledges",
     module: "consensus",
     description:
-      "What a member acknowledged before it lost its disk goes on counting: entries are committed that it has not got.",
+      "A member's acknowledgements still count after it has lost its disk, so entries are committed that it no longer has.",
     source:
       "Zab (DSN 2011) §III (a process that recovers keeps its history); Michael et al., Recovering Shared Objects Without Stable Storage (DISC 2017)",
     engine: "zab",
@@ -336,7 +336,7 @@ export const zab: readonly Mutant[] = [
     name: "epoch-ends-without-discovery",
     module: "consensus",
     description:
-      "When the counter is used up the leader goes on in the next epoch, which nobody accepted: another may have it, too.",
+      "When the counter overflows, the leader enters the next epoch without discovery, so another leader can use the same epoch.",
     source: "ZOOKEEPER-1277 (the counter flows over into the epoch); ZOOKEEPER-4883",
     engine: "zab",
     patches: [
@@ -377,7 +377,7 @@ export const zab: readonly Mutant[] = [
     name: "sync-asks-the-leader-alone",
     module: "consensus",
     description:
-      "A leader answers reads without asking a quorum, as ZooKeeper's sync does: a deposed one shows the past.",
+      "A leader serves reads without contacting a quorum, as ZooKeeper's sync does, so a deposed leader returns stale data.",
     source: "ZooKeeper's sync (not linearizable, by its documentation); Zab (DSN 2011) says nothing of reads",
     engine: "zab",
     patches: [
@@ -391,8 +391,7 @@ export const zab: readonly Mutant[] = [
   {
     name: "lone-leader-stays",
     module: "consensus",
-    description:
-      "A leader that hears no quorum goes on leading: those who hear it wait for ever for a write to be committed.",
+    description: "A leader that has lost contact with a quorum does not step down, so writes sent to it never commit.",
     source: "ZooKeeper Leader.lead (no quorum of synced followers at a tick: shuts down); Zab (DSN 2011) §V",
     engine: "zab",
     patches: [

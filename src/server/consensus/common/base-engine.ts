@@ -162,7 +162,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
         return;
       case "applied":
         if (input.index > s.emitted)
-          throw new InvariantViolation(`applied ${input.index}, but only ${s.emitted} were given out`);
+          throw new InvariantViolation(`applied ${input.index}, but only ${s.emitted} were emitted`);
         s.applied = Math.max(s.applied, input.index);
         s.log.pack(Math.min(s.applied, s.writes.durableIndex) - UNPACKED_ENTRIES);
         return;

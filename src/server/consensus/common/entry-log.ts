@@ -94,7 +94,7 @@ export class EntryLog {
   /** Forgets entries up to `index`. */
   compact(index: number): void {
     if (index > this.lastIndex)
-      throw new InvariantViolation(`cannot forget entries up to ${index}: the log ends at ${this.lastIndex}`);
+      throw new InvariantViolation(`cannot discard entries up to ${index}: the log ends at ${this.lastIndex}`);
     if (index <= this.#base.index) return;
     const { epoch } = this.#storedAt(index) as StoredEntry;
     for (const entry of this.#entries.splice(0, index - this.#base.index)) this.#bytes -= sizeOf(entry);

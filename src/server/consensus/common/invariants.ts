@@ -49,7 +49,7 @@ function describe(s: EngineState): string {
   return (
     `${s.role} ${formatId(s.id)} in epoch ${s.epoch}, leader ${formatId(s.leader)}, ${s.describe()}, ` +
     `log ${log.firstIndex} to ${log.lastIndex} (epoch ${log.lastEpoch}), durable ${writes.durableIndex}, ` +
-    `commit ${s.commit}, given out ${s.emitted}, applied ${s.applied}, snapshot ${s.snapshotIndex}, ` +
+    `commit ${s.commit}, emitted ${s.emitted}, applied ${s.applied}, snapshot ${s.snapshotIndex}, ` +
     `membership of entry ${s.memberships.activeIndex}${peers.join("")}`
   );
 }
@@ -57,15 +57,15 @@ function describe(s: EngineState): string {
 export function checkCommon(s: EngineState): void {
   const { log, lead } = s;
   const isLeader = s.role === "leader";
-  must(s.applied <= s.emitted, "applied is beyond what was given out", s);
-  must(s.emitted <= s.commit, "gave out more than is committed", s);
+  must(s.applied <= s.emitted, "the applied index exceeds the emitted index", s);
+  must(s.emitted <= s.commit, "the emitted index exceeds the commit index", s);
   must(s.commit <= log.lastIndex, "commit is beyond the last entry", s);
-  must(log.base.index <= Math.max(s.snapshotIndex, s.applied), "entries are gone that were not applied", s);
-  must(s.snapshotIndex <= s.emitted, "the snapshot covers more than was given out", s);
+  must(log.base.index <= Math.max(s.snapshotIndex, s.applied), "unapplied entries were discarded", s);
+  must(s.snapshotIndex <= s.emitted, "the snapshot index exceeds the emitted index", s);
   must(log.lastEpoch <= s.epoch, "the last entry is of a later epoch than the member", s);
-  must(s.writes.durableIndex <= log.lastIndex, "an entry is durable that is not in the log", s);
+  must(s.writes.durableIndex <= log.lastIndex, "the durable index exceeds the last index", s);
   must(s.memberships.activeIndex <= log.lastIndex, "the membership's entry is not in the log", s);
-  must(isLeader === (s.leader === s.id), "leading without believing so, or the reverse", s);
+  must(isLeader === (s.leader === s.id), "the role and the known leader disagree", s);
   must(s.role !== "preCandidate" || s.leader === 0n, "a preCandidate still follows a leader", s);
   if (lead === null) return;
   must(lead.uncommittedBytes >= 0, "a negative number of bytes is uncommitted", s);
@@ -78,12 +78,12 @@ export function checkCommon(s: EngineState): void {
 }
 
 export function checkCommonChange(before: BasePreviousState, s: EngineState): void {
-  must(s.epoch >= before.epoch, "the epoch went back", s);
-  must(s.commit >= before.commit, "commit went back", s);
-  must(s.applied >= before.applied, "applied went back", s);
-  must(s.emitted >= before.emitted, "what was given out went back", s);
-  must(s.snapshotIndex >= before.snapshotIndex, "the snapshot went back", s);
-  must(s.writes.durable >= before.durable, "the durable write went back", s);
+  must(s.epoch >= before.epoch, "the epoch decreased", s);
+  must(s.commit >= before.commit, "the commit index decreased", s);
+  must(s.applied >= before.applied, "the applied index decreased", s);
+  must(s.emitted >= before.emitted, "the emitted index decreased", s);
+  must(s.snapshotIndex >= before.snapshotIndex, "the snapshot index decreased", s);
+  must(s.writes.durable >= before.durable, "the durable write number decreased", s);
   if (s.epoch !== before.epoch) return;
   must(before.leader === 0n || s.leader === 0n || s.leader === before.leader, "two leaders in one epoch", s);
   must(before.role !== "leader" || s.log.lastIndex >= before.lastIndex, "a leader dropped entries", s);

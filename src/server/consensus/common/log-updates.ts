@@ -51,10 +51,8 @@ export function installSnapshot(s: EngineState, from: MemberId, snapshot: Snapsh
 export function onCompact(s: EngineState, snapshot: SnapshotMeta, upTo: number): void {
   const { index } = snapshot;
   if (index > s.emitted)
-    throw new InvariantViolation(
-      `a snapshot at ${index} covers entries that were never given out (up to ${s.emitted})`,
-    );
-  if (upTo > index) throw new InvariantViolation(`cannot forget entries up to ${upTo}: the snapshot covers ${index}`);
+    throw new InvariantViolation(`a snapshot at ${index} covers entries that were never emitted (up to ${s.emitted})`);
+  if (upTo > index) throw new InvariantViolation(`cannot discard entries up to ${upTo}: the snapshot covers ${index}`);
   if (index <= s.snapshotIndex) return;
   s.snapshotIndex = index;
   // The log was trimmed further while the snapshot was being written.

@@ -18,7 +18,7 @@ describe("MembershipLog", () => {
     assert.deepEqual([log.active, log.activeIndex], [b, 5]);
     log.truncateFrom(2);
     assert.equal(log.active, a);
-    assert.throws(() => log.truncateFrom(1), /behind a snapshot and cannot be dropped/);
+    assert.throws(() => log.truncateFrom(1), /covered by a snapshot and cannot be dropped/);
     assert.throws(() => log.append(1, b), /does not follow/);
   });
 

@@ -57,7 +57,7 @@ export class MembershipLog {
     while (this.activeIndex >= index) {
       if (this.#records.length <= 1)
         throw new InvariantViolation(
-          `the membership at ${this.activeIndex} is behind a snapshot and cannot be dropped`,
+          `the membership at ${this.activeIndex} is covered by a snapshot and cannot be dropped`,
         );
       this.#records.pop();
     }

@@ -106,6 +106,6 @@ describe("Writes", () => {
 
   it("a number never handed out cannot be durable", () => {
     const { writes } = setup();
-    assert.throws(() => writes.complete(1), /write 1 cannot be durable: the newest handed out is 0/);
+    assert.throws(() => writes.complete(1), /write 1 cannot be durable: the latest issued is 0/);
   });
 });

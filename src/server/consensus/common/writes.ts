@@ -110,7 +110,7 @@ export class Writes {
   /** All writes up to `number` are on disk. Returns whether that was news. */
   complete(number: number): boolean {
     if (number > this.#issued)
-      throw new InvariantViolation(`write ${number} cannot be durable: the newest handed out is ${this.#issued}`);
+      throw new InvariantViolation(`write ${number} cannot be durable: the latest issued is ${this.#issued}`);
     if (number <= this.#durable) return false;
     this.#durable = number;
     let done = 0;

@@ -23,7 +23,7 @@ interface QuorumContact {
 }
 
 export class CheckQuorum implements Property {
-  readonly name = "a leader hears a quorum";
+  readonly name = "check-quorum";
   readonly source = "Raft thesis §6.2; Howard and Abraham, Raft does not guarantee liveness (2020)";
   readonly #contacts = new Map<ObservedMember, QuorumContact>();
 
@@ -58,7 +58,7 @@ export class CheckQuorum implements Property {
     violated(
       this,
       member,
-      `still leads epoch ${now.epoch}, having heard no quorum for ${Math.round(silentMs)} ms (election timeout ${electionTimeoutMs} ms)`,
+      `still leads epoch ${now.epoch}, with no active quorum for ${Math.round(silentMs)} ms (election timeout ${electionTimeoutMs} ms)`,
       { silentMs },
     );
   }

@@ -41,7 +41,7 @@ export class CommitRule implements Property {
     const epoch = before.role === "leader" ? before.epoch : now.role === "leader" ? now.epoch : null;
     const position = { index: to, epoch: member.engine.entryAt(to)?.epoch ?? 0 };
     if (epoch === null) {
-      violated(this, member, `takes entry ${to} for committed, which no leader has committed`, { index: to });
+      violated(this, member, `considers entry ${to} committed, but no leader has committed it`, { index: to });
     }
     if (this.#ownEpochOnly && position.epoch !== epoch) {
       violated(this, member, `leads epoch ${epoch} and commits entry ${to} of epoch ${position.epoch} by counting`, {
@@ -64,7 +64,7 @@ export class CommitRule implements Property {
     const { before, now, options } = leader;
     if (isCommitQuorum(before.membership, options, holds) || isCommitQuorum(now.membership, options, holds)) return;
     const holders = voters(before.membership).filter(holds);
-    const holderList = holders.length === 0 ? "nobody" : holders.map((id) => id.toString(16)).join(",");
+    const holderList = holders.length === 0 ? "no member" : holders.map((id) => id.toString(16)).join(",");
     violated(
       this,
       leader,

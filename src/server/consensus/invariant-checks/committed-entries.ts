@@ -8,7 +8,7 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "./property.ts";
 
 export class CommittedEntries implements Property {
-  readonly name = "committed entries stay";
+  readonly name = "committed entries are never removed";
   readonly source = "CCF consensus spec, QuorumLogInv and AppendOnlyProp; microsoft/CCF#5674";
   readonly #group: ObservedGroup;
 

@@ -86,7 +86,7 @@ export class ConfigurationSafety implements Property {
       const previous = (history.at(-1) as MembershipRecord).membership;
       if (!quorumsIntersect(previous, membership)) {
         const [from, to] = [describeMembership(previous), describeMembership(membership)];
-        violated(this, member, `goes at ${index} from ${from} to ${to}: they have quorums that share nobody`, {
+        violated(this, member, `goes at ${index} from ${from} to ${to}: their quorums do not intersect`, {
           index,
         });
       }
@@ -100,7 +100,7 @@ export class ConfigurationSafety implements Property {
       history.some((record) => sameMembership(record.membership, active))
     )
       return;
-    violated(this, member, `goes by ${describeMembership(active)}, which is not in its log any more`, {
+    violated(this, member, `uses ${describeMembership(active)}, which is not in its log any more`, {
       membership: active,
     });
   }

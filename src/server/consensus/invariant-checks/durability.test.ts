@@ -3,7 +3,7 @@ import { noHardState } from "../raft/hard-state.ts";
 import { assertViolation, FakeCluster, hardState, noop, snapshotAt } from "../testing/fake-engines.ts";
 import { command } from "../testing/raft-harness.ts";
 
-describe("durable is found again", () => {
+describe("durability", () => {
   const [a, b] = [command(1, 2), command(1, 3)];
   const state = hardState({ epoch: 1 });
 
@@ -11,20 +11,18 @@ describe("durable is found again", () => {
     const t = new FakeCluster();
     t.store(1n, [a, b]);
     const entries = t.engine(1n).log.slice(0, 2);
-    assertViolation("durable is found again", /starts with a log up to 2, .* 3 was durable/, () =>
-      t.start(1n, { entries, state }),
-    );
+    assertViolation("durability", /starts with a log up to 2, .* 3 was durable/, () => t.start(1n, { entries, state }));
   });
 
   it("or a part of a write, or a later one without an earlier one", () => {
     const t = new FakeCluster();
     t.write(1n, [a, b]);
     const entries = t.engine(1n).log.slice(0, 2);
-    assertViolation("durable is found again", /1 writes were under way/, () => t.start(1n, { entries, state }));
+    assertViolation("durability", /1 writes were in flight/, () => t.start(1n, { entries, state }));
     const u = new FakeCluster();
     u.write(1n, [a]);
     u.write(1n, [], { state: hardState({ epoch: 4 }) });
-    assertViolation("durable is found again", /no prefix/, () =>
+    assertViolation("durability", /no prefix/, () =>
       u.start(1n, { entries: u.engine(1n).log.slice(0, 1), state: hardState({ epoch: 4 }) }),
     );
   });
@@ -41,10 +39,10 @@ describe("durable is found again", () => {
   it("a state goes back, or a snapshot is gone", () => {
     const t = new FakeCluster();
     t.store(1n, [], { state: hardState({ ...noHardState, epoch: 3 }) });
-    assertViolation("durable is found again", /no prefix/, () => t.start(1n, { entries: t.engine(1n).log, state }));
+    assertViolation("durability", /no prefix/, () => t.start(1n, { entries: t.engine(1n).log, state }));
     const u = new FakeCluster();
     u.step(1n, {}, { type: "compact", snapshot: snapshotAt(1, 1), upTo: 1 });
-    assertViolation("durable is found again", /starts from a snapshot at 0, one at 1 was durable/, () =>
+    assertViolation("durability", /starts from a snapshot at 0, one at 1 was durable/, () =>
       u.start(1n, { entries: u.engine(1n).log, state }),
     );
   });
@@ -67,7 +65,7 @@ describe("durable is found again", () => {
       return t;
     };
     const t = lose();
-    assertViolation("durable is found again", /believes a log that ends at 0, though 2 was durable/, () =>
+    assertViolation("durability", /trusts a log that ends at 0, though 2 was durable/, () =>
       t.start(1n, { state: null }, { commit: 0 }),
     );
     lose().start(1n, { untrusted: true, state: null }, { commit: 0 });

@@ -10,13 +10,13 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
 export class Durability implements Property {
-  readonly name = "durable is found again";
+  readonly name = "durability";
   readonly source =
     "Raft figure 2 (persistent state); etcd#14140, #14143; docs/internals/consensus.md, persist before send";
 
   starting(member: ObservedMember, start: EngineStart): void {
     if (member.incarnation === 0 || member.loss === "hidden" || start.untrusted) return;
-    if (member.loss === "shows") return this.#checkNothingMissing(member, start);
+    if (member.loss === "detectable") return this.#checkNothingMissing(member, start);
     const base = start.snapshot ?? { index: 0, epoch: 0 };
     if (base.index < member.snapshot.index) {
       violated(this, member, `starts from a snapshot at ${base.index}, one at ${member.snapshot.index} was durable`, {
@@ -37,8 +37,8 @@ export class Durability implements Property {
     return violated(
       this,
       member,
-      `starts with a log up to ${last}, which no prefix of its writes leaves: ${member.durable.last} was durable, ` +
-        `${member.inflight.length} writes were under way`,
+      `starts with a log up to ${last}, which matches no prefix of its writes: ${member.durable.last} was durable, ` +
+        `${member.inflight.length} writes were in flight`,
       {
         found: last,
         durable: member.durable.last,
@@ -59,15 +59,10 @@ export class Durability implements Property {
       if (containsLastEntry(start, log)) return;
     }
     const last = start.entries.at(-1)?.index ?? start.snapshot?.index ?? 0;
-    violated(
-      this,
-      member,
-      `believes a log that ends at ${last}, though ${member.durable.last} was durable and is gone`,
-      {
-        found: last,
-        durable: member.durable.last,
-      },
-    );
+    violated(this, member, `trusts a log that ends at ${last}, though ${member.durable.last} was durable and is gone`, {
+      found: last,
+      durable: member.durable.last,
+    });
   }
 }
 

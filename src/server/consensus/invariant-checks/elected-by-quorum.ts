@@ -37,7 +37,7 @@ export class ElectedByQuorum implements Property {
     if (isElectionQuorum(before.membership, options, votes)) return;
     const { voters, outgoing } = before.membership;
     const supporters = [...new Set([...voters, ...outgoing])].filter(votes);
-    const supporterList = supporters.length === 0 ? "nobody" : supporters.map((id) => id.toString(16)).join(",");
+    const supporterList = supporters.length === 0 ? "no member" : supporters.map((id) => id.toString(16)).join(",");
     const needed = describeMembership(before.membership);
     violated(
       this,

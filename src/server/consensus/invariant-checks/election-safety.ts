@@ -19,7 +19,7 @@ export class ElectionSafety implements Property {
         other: known.id,
       });
     } else if (known.incarnation !== incarnation) {
-      violated(this, member, `leads epoch ${now.epoch} again, which it led in life ${known.incarnation}`, {
+      violated(this, member, `leads epoch ${now.epoch} again, which it led in incarnation ${known.incarnation}`, {
         earlierIncarnation: known.incarnation,
       });
     }

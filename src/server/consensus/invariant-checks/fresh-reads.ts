@@ -38,13 +38,13 @@ export class FreshReads implements Property {
     for (const { id } of refused) pending.delete(id);
     for (const { id, index } of reads) {
       const request = pending.get(id);
-      if (request === undefined) violated(this, member, `answers read ${id}, for which nobody waits`, { read: id });
+      if (request === undefined) violated(this, member, `serves read ${id}, which is not pending`, { read: id });
       pending.delete(id);
       if (index < request.committed) {
         violated(
           this,
           member,
-          `lets a read see the state at ${index}; ${request.committed} was committed when it was asked`,
+          `lets a read see the state at ${index}; ${request.committed} was committed when it was requested`,
           {
             read: id,
             index,
@@ -57,7 +57,7 @@ export class FreshReads implements Property {
         violated(
           this,
           member,
-          `answers a read as the leader of ${led}; epoch ${request.leaderEpoch} had one when it was asked`,
+          `serves a read as the leader of ${led}; epoch ${request.leaderEpoch} had one when it was requested`,
           {
             read: id,
             led,

@@ -23,7 +23,7 @@ export class LeaderAppendOnly implements Property {
     const { truncateFrom, snapshot } = write;
     if (truncateFrom === null && snapshot === null) return;
     const description =
-      truncateFrom === null ? "starts its log anew behind a snapshot" : `drops entries from ${truncateFrom} on`;
+      truncateFrom === null ? "replaces its log with a snapshot" : `drops entries from ${truncateFrom} on`;
     violated(this, member, `leads epoch ${member.ledEpoch} and ${description}`, { truncateFrom, snapshot });
   }
 }

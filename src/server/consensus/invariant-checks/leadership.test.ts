@@ -50,16 +50,14 @@ describe("elected by a quorum", () => {
   });
 });
 
-describe("a leader hears a quorum", () => {
+describe("check-quorum", () => {
   const hello = { type: "voteResponse", granted: false } as const;
 
   it("it hears nobody and goes on", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.wait(1n, 4_000);
-    assertViolation("a leader hears a quorum", /still leads epoch 2, having heard no quorum for \d+ ms/, () =>
-      t.wait(1n, 1_200),
-    );
+    assertViolation("check-quorum", /still leads epoch 2, with no active quorum for \d+ ms/, () => t.wait(1n, 1_200));
   });
 
   it("two of four are none", () => {
@@ -73,7 +71,7 @@ describe("a leader hears a quorum", () => {
       }
     };
     listen([2n, 3n]);
-    assertViolation("a leader hears a quorum", /heard no quorum/, () => listen([3n]));
+    assertViolation("check-quorum", /no active quorum/, () => listen([3n]));
   });
 
   it("while it stands still no time passes for it", () => {
@@ -84,7 +82,7 @@ describe("a leader hears a quorum", () => {
   });
 });
 
-describe("a hand-over ends", () => {
+describe("leadership transfer terminates", () => {
   it("one that lasts", () => {
     const t = singleVoter();
     t.lead(1n, 2);
@@ -92,7 +90,9 @@ describe("a hand-over ends", () => {
     t.wait(1n, 3_000);
     t.step(1n, { transferee: 3n });
     t.wait(1n, 3_000);
-    assertViolation("a hand-over ends", /hands epoch 2 to 3 for \d+ ms/, () => t.wait(1n, 1_500));
+    assertViolation("leadership transfer terminates", /has been transferring epoch 2 to 3 for \d+ ms/, () =>
+      t.wait(1n, 1_500),
+    );
   });
 });
 
@@ -117,7 +117,7 @@ describe("a leader with a stalled disk resigns", () => {
   });
 });
 
-describe("one vote an epoch", () => {
+describe("one vote per epoch", () => {
   it("a member votes twice, in one life or in two", () => {
     const t = new FakeCluster();
     const state = hardState({ epoch: 2, vote: 1n });
@@ -125,7 +125,7 @@ describe("one vote an epoch", () => {
     t.deliver(3n, 1n, 2, { type: "voteResponse", granted: true });
     t.start(3n, { entries: [...t.engine(3n).log], state }, { epoch: 2 });
     const message = t.message(2n, 2, { type: "voteResponse", granted: true });
-    assertViolation("one vote an epoch", /votes for 2 in epoch 2, in which it voted for 1/, () =>
+    assertViolation("one vote per epoch", /votes for 2 in epoch 2, in which it voted for 1/, () =>
       t.properties.sent(3n, message),
     );
   });

@@ -32,7 +32,7 @@ export class LogMatching implements Property {
     let previous = member.written.epochAt(first.index - 1);
     if (snapshot !== null && snapshot.index === first.index - 1) previous = snapshot.epoch;
     else if (snapshot === null && first.index !== kept + 1) {
-      violated(this, member, `writes entry ${first.index} behind ${kept}`, { write: write.number });
+      violated(this, member, `writes entry ${first.index} after ${kept}`, { write: write.number });
     }
     for (const entry of entries) {
       if (previous !== null) this.#check(member, entry.index, { ...toRecord(entry, previous), other: null });
@@ -50,7 +50,7 @@ export class LogMatching implements Property {
     if (known === null) {
       this.#seen[index] = { ...entry, other: this.#seen[index] ?? null };
     } else if (known.fingerprint !== entry.fingerprint || known.previousEpoch !== entry.previousEpoch) {
-      violated(this, member, `writes another entry ${index} of epoch ${entry.epoch} than there was`, {
+      violated(this, member, `writes a conflicting entry ${index} of epoch ${entry.epoch}`, {
         index,
         entryEpoch: entry.epoch,
         previousEpoch: entry.previousEpoch,

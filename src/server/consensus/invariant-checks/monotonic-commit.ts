@@ -3,7 +3,7 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
 export class MonotonicCommit implements Property {
-  readonly name = "commit only grows";
+  readonly name = "monotonic commit index";
   readonly source = "Raft figure 2 (commitIndex); LogCabin checkDelta; CCF MonoLogInv";
 
   started(member: ObservedMember): void {
@@ -13,12 +13,12 @@ export class MonotonicCommit implements Property {
   stepped(member: ObservedMember): void {
     const { before, now } = member;
     if (now.commit < before.commit)
-      violated(this, member, `took its commit index from ${before.commit} back to ${now.commit}`);
+      violated(this, member, `moved its commit index from ${before.commit} back to ${now.commit}`);
     this.#checkWithinLog(member);
   }
 
   #checkWithinLog(member: ObservedMember): void {
     const { commit, lastIndex } = member.now;
-    if (commit > lastIndex) violated(this, member, `says ${commit} is committed, its log ends at ${lastIndex}`);
+    if (commit > lastIndex) violated(this, member, `has commit index ${commit}, but its log ends at ${lastIndex}`);
   }
 }

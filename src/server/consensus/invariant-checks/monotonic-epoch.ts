@@ -5,7 +5,7 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
 export class MonotonicEpoch implements Property {
-  readonly name = "epochs only grow";
+  readonly name = "monotonic epoch";
   readonly source = "Raft §5.1; CCF MonotonicTermProp";
   readonly #inspector: EngineInspector;
   readonly #written = new Map<ObservedMember, number>();
@@ -18,7 +18,7 @@ export class MonotonicEpoch implements Property {
     const epoch = this.#epochOf(state);
     this.#written.set(member, epoch);
     if (member.now.epoch < epoch) {
-      violated(this, member, `starts in epoch ${member.now.epoch}, its disk says ${epoch}`, { durableEpoch: epoch });
+      violated(this, member, `starts in epoch ${member.now.epoch}, but persisted ${epoch}`, { durableEpoch: epoch });
     }
   }
 

@@ -78,7 +78,7 @@ export class ObservedMember {
    * A fault took durable data away: the next start may find less. `shows`: what is left tells so, and the start must say
    * it; `hidden`: it may look as if it had never been written.
    */
-  loss: "none" | "shows" | "hidden" = "none";
+  loss: "none" | "detectable" | "hidden" = "none";
 
   /** The highest index given out as committed in this life, or covered by the snapshot it started from or installed. */
   emitted = 0;

@@ -5,7 +5,7 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
 export class OneVote implements Property {
-  readonly name = "one vote an epoch";
+  readonly name = "one vote per epoch";
   readonly source = "Raft §5.2; raft.tla VotesGrantedInv (in CCF's)";
   readonly #votes = new Map<ObservedMember, Map<number, MemberId>>();
 

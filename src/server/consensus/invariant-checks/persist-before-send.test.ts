@@ -3,11 +3,11 @@ import { assertViolation, FakeCluster, hardState, noop } from "../testing/fake-e
 import { command } from "../testing/raft-harness.ts";
 
 const response = { session: 1, hintIndex: 0, hintEpoch: 0, lastIndex: 9 };
-describe("durable before said", () => {
+describe("persist before send", () => {
   it("a vote is not on disk", () => {
     const t = new FakeCluster();
     t.write(3n, [], { state: hardState({ epoch: 2, vote: 1n }) });
-    assertViolation("durable before said", /voted for 1 in epoch 2, its disk does not/, () =>
+    assertViolation("persist before send", /voted for 1 in epoch 2, but the vote is not durable/, () =>
       t.deliver(3n, 1n, 2, { type: "voteResponse", granted: true }),
     );
   });
@@ -15,13 +15,13 @@ describe("durable before said", () => {
   it("a candidate's own vote, or the log it stands with, is not on disk", () => {
     const voteRequest = { type: "vote", lastIndex: 2, lastEpoch: 1, transfer: false } as const;
     const t = new FakeCluster();
-    assertViolation("durable before said", /voted for 1 in epoch 2/, () =>
+    assertViolation("persist before send", /voted for 1 in epoch 2/, () =>
       t.properties.sent(1n, t.message(2n, 2, voteRequest)),
     );
     const u = new FakeCluster();
     u.store(1n, [], { state: hardState({ epoch: 2, vote: 1n }) });
     u.write(1n, [command(1, 2)]);
-    assertViolation("durable before said", /holds entry 2, its disk ends at 1/, () =>
+    assertViolation("persist before send", /holds entry 2, but its durable log ends at 1/, () =>
       u.properties.sent(1n, u.message(2n, 2, voteRequest)),
     );
     const v = new FakeCluster();
@@ -33,14 +33,14 @@ describe("durable before said", () => {
   it("acknowledged entries are not on disk, or others are", () => {
     const t = new FakeCluster();
     t.write(2n, [command(1, 2)]);
-    assertViolation("durable before said", /holds entry 2, its disk ends at 1/, () =>
+    assertViolation("persist before send", /holds entry 2, but its durable log ends at 1/, () =>
       t.deliver(2n, 1n, 1, { ...response, type: "appendResponse", ok: true, index: 2 }),
     );
     const u = new FakeCluster();
     u.lead(1n, 2);
     u.store(1n, [noop(2, 2)]);
     u.store(2n, [command(1, 2)]);
-    assertViolation("durable before said", /holds entry 2/, () =>
+    assertViolation("persist before send", /holds entry 2/, () =>
       u.deliver(2n, 1n, 2, { ...response, type: "appendResponse", ok: true, index: 2 }),
     );
   });
@@ -58,7 +58,7 @@ describe("durable before said", () => {
       return t;
     };
     restart(true).deliver(2n, 1n, 2, voteRequest);
-    assertViolation("durable before said", /holds entry 3, its disk ends at 2/, () =>
+    assertViolation("persist before send", /holds entry 3, but its durable log ends at 2/, () =>
       restart(false).deliver(2n, 1n, 2, voteRequest),
     );
   });
@@ -67,7 +67,7 @@ describe("durable before said", () => {
     const t = new FakeCluster();
     const heartbeatResponse = { type: "heartbeatResponse", session: 1, round: 1, sentAt: 0, promiseMs: 500 } as const;
     t.store(2n, [], { state: hardState({ epoch: 1, promiseMs: 499 }) });
-    assertViolation("durable before said", /promises 1 500 ms/, () => t.deliver(2n, 1n, 1, heartbeatResponse));
+    assertViolation("persist before send", /promises 1 500 ms/, () => t.deliver(2n, 1n, 1, heartbeatResponse));
   });
 
   it("a message leaves before its write, or after the life it is of", () => {
@@ -75,7 +75,7 @@ describe("durable before said", () => {
     const message = t.message(1n, 1, { type: "timeoutNow" }, 1);
     t.write(2n, [command(1, 2)]);
     t.drain(2n, { messages: [message] });
-    assertViolation("durable before said", /waits for write 1: 0 is durable/, () => t.properties.sent(2n, message));
+    assertViolation("persist before send", /waits for write 1: 0 is durable/, () => t.properties.sent(2n, message));
     const u = new FakeCluster();
     u.write(2n, [command(1, 2)]);
     u.drain(2n, { messages: [message] });
@@ -84,7 +84,7 @@ describe("durable before said", () => {
     const next = u.message(1n, 1, { type: "timeoutNow" }, 2);
     u.drain(2n, { messages: [next] });
     u.start(2n, { entries: [...u.engine(2n).log], state: hardState({ epoch: 1 }) });
-    assertViolation("durable before said", /waits for write 2/, () => u.properties.sent(2n, next));
+    assertViolation("persist before send", /waits for write 2/, () => u.properties.sent(2n, next));
   });
 
   it("forged messages say nothing", () => {

@@ -9,7 +9,7 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "./property.ts";
 
 export class PersistBeforeSend implements Property {
-  readonly name = "durable before said";
+  readonly name = "persist before send";
   readonly source =
     "Raft figure 2 (persistent state); etcd-io/raft send(); openraft io_ordering; NodeDB-Lab/nodedb#161";
   readonly #group: ObservedGroup;
@@ -46,7 +46,7 @@ export class PersistBeforeSend implements Property {
   messageSeen(sender: ObservedMember, to: MemberId, message: InspectedMessage): void {
     const { type, epoch, vote, holds, promiseMs } = message;
     if (promiseMs > sender.durablePromiseMs) {
-      const known = `its disk remembers ${sender.durablePromiseMs} ms`;
+      const known = `only ${sender.durablePromiseMs} ms are persisted`;
       violated(this, sender, `promises ${to.toString(16)} ${promiseMs} ms, of which ${known}`, { to, promiseMs });
     }
     // Once a later epoch is durable, nothing of this one can be taken back by a crash: the member takes no part in it.
@@ -57,7 +57,7 @@ export class PersistBeforeSend implements Property {
         violated(
           this,
           sender,
-          `says (${type}) that it voted for ${candidate.toString(16)} in epoch ${epoch}, its disk does not`,
+          `claims (${type}) that it voted for ${candidate.toString(16)} in epoch ${epoch}, but the vote is not durable`,
           {
             candidate,
             voteEpoch: epoch,
@@ -70,7 +70,7 @@ export class PersistBeforeSend implements Property {
       violated(
         this,
         sender,
-        `says (${type}) in epoch ${epoch} that it holds entry ${holds}, its disk ends at ${sender.durable.last}`,
+        `claims (${type}) in epoch ${epoch} that it holds entry ${holds}, but its durable log ends at ${sender.durable.last}`,
         {
           to,
           index: holds,

@@ -31,11 +31,11 @@ describe("the properties", () => {
 
   it("are told of one life of a member at a time", () => {
     const t = new FakeCluster();
-    assert.throws(() => t.properties.stepped(1n, 7, { type: "tick" }, 0), /life 7 of member 1/);
+    assert.throws(() => t.properties.stepped(1n, 7, { type: "tick" }, 0), /incarnation 7 of member 1/);
   });
 });
 
-describe("a snapshot on its way was asked for", () => {
+describe("a pending snapshot is in flight", () => {
   const peer: PeerProgress = {
     learner: false,
     state: "snapshot",
@@ -55,7 +55,7 @@ describe("a snapshot on its way was asked for", () => {
     t.step(1n, { peers });
     t.drain(1n, { sendSnapshot: [{ to: 2n, index: 1 }] });
     t.step(1n, {}, { type: "snapshotSent", to: 2n, index: 1, ok: false });
-    assertViolation("a snapshot on its way was asked for", /waits for a snapshot to reach 2/, () => t.drain(1n, {}));
+    assertViolation("a pending snapshot is in flight", /waits for a snapshot to reach 2/, () => t.drain(1n, {}));
   });
 
   it("it may be asked for again at once", () => {
@@ -98,19 +98,19 @@ describe("log matching", () => {
     const t = new FakeCluster();
     t.write(1n, [command(2, 2, "x")]);
     t.write(2n, [command(2, 2, "x")]);
-    assertViolation("log matching", /another entry 2 of epoch 2/, () => t.write(3n, [command(2, 2, "y")]));
+    assertViolation("log matching", /conflicting entry 2 of epoch 2/, () => t.write(3n, [command(2, 2, "y")]));
   });
 
   it("they are equal behind different entries", () => {
     const t = new FakeCluster();
     t.write(1n, [command(2, 2), command(3, 3)]);
     t.write(2n, [command(1, 2)]);
-    assertViolation("log matching", /another entry 3 of epoch 3/, () => t.write(2n, [command(3, 3)]));
+    assertViolation("log matching", /conflicting entry 3 of epoch 3/, () => t.write(2n, [command(3, 3)]));
   });
 
   it("a log has a gap", () => {
     const t = new FakeCluster();
-    assertViolation("log matching", /writes entry 3 behind 1/, () => t.write(1n, [command(1, 3)]));
+    assertViolation("log matching", /writes entry 3 after 1/, () => t.write(1n, [command(1, 3)]));
   });
 });
 
@@ -205,7 +205,9 @@ describe("state machine safety", () => {
     t.lead(1n, 2);
     for (const id of t.engines.keys()) t.store(id, [command(2, 2, "a")]);
     t.step(1n, { commit: 2 });
-    assertViolation("state machine safety", /another entry 2/, () => t.drain(1n, { committed: [command(2, 2, "b")] }));
+    assertViolation("state machine safety", /conflicting entry 2/, () =>
+      t.drain(1n, { committed: [command(2, 2, "b")] }),
+    );
   });
 
   it("an entry is left out, or comes twice", () => {
@@ -214,7 +216,7 @@ describe("state machine safety", () => {
     t.commit(1n, [noop(2, 2), command(2, 3)]);
     t.step(2n, { commit: 3 });
     const [, , third] = t.engine(2n).log;
-    assertViolation("state machine safety", /gives out entry 3 behind 1/, () =>
+    assertViolation("state machine safety", /emits entry 3 after 1/, () =>
       t.drain(2n, { committed: [third as Entry] }),
     );
   });
@@ -223,7 +225,7 @@ describe("state machine safety", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2)]);
-    assertViolation("state machine safety", /having given out 2/, () =>
+    assertViolation("state machine safety", /having emitted 2/, () =>
       t.drain(1n, { installSnapshot: snapshotAt(2, 2) }),
     );
   });
@@ -231,7 +233,7 @@ describe("state machine safety", () => {
   it("two states differ after the same entries", () => {
     const t = new FakeCluster();
     t.properties.applied(1n, 1, "a");
-    assertViolation("state machine safety", /another state after entry 1/, () => t.properties.applied(2n, 1, "b"));
+    assertViolation("state machine safety", /a different state after entry 1/, () => t.properties.applied(2n, 1, "b"));
   });
 
   it("more is applied than was given out", () => {
@@ -240,14 +242,14 @@ describe("state machine safety", () => {
   });
 });
 
-describe("committed entries stay", () => {
+describe("committed entries are never removed", () => {
   it("a member drops what it knows to be committed", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2)]);
     t.step(2n, { commit: 2 });
     t.drain(2n, {});
-    assertViolation("committed entries stay", /knew that 2 is committed/, () =>
+    assertViolation("committed entries are never removed", /knew that 2 is committed/, () =>
       t.write(2n, [command(3, 2)], { truncateFrom: 2 }),
     );
   });
@@ -256,7 +258,9 @@ describe("committed entries stay", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2)]);
-    assertViolation("committed entries stay", /drops entry 2 of epoch 2/, () => t.write(2n, [], { truncateFrom: 2 }));
+    assertViolation("committed entries are never removed", /drops entry 2 of epoch 2/, () =>
+      t.write(2n, [], { truncateFrom: 2 }),
+    );
   });
 });
 
@@ -264,23 +268,23 @@ describe("what only grows", () => {
   it("an epoch goes back in memory, on disk, or at a start", () => {
     const t = new FakeCluster();
     t.step(1n, { epoch: 5 });
-    assertViolation("epochs only grow", /from epoch 5 back to 4/, () => t.step(1n, { epoch: 4 }));
+    assertViolation("monotonic epoch", /from epoch 5 back to 4/, () => t.step(1n, { epoch: 4 }));
     const u = new FakeCluster();
     u.write(1n, [], { state: hardState({ epoch: 5 }) });
-    assertViolation("epochs only grow", /writes epoch 4 over 5/, () =>
+    assertViolation("monotonic epoch", /writes epoch 4 over 5/, () =>
       u.write(1n, [], { state: hardState({ epoch: 4 }) }),
     );
     const v = new FakeCluster();
     v.store(1n, [], { state: hardState({ epoch: 5 }) });
     const start = { entries: [...v.engine(1n).log], state: hardState({ epoch: 5 }) };
-    assertViolation("epochs only grow", /starts in epoch 4, its disk says 5/, () => v.start(1n, start, { epoch: 4 }));
+    assertViolation("monotonic epoch", /starts in epoch 4, but persisted 5/, () => v.start(1n, start, { epoch: 4 }));
   });
 
   it("a commit index goes back, or beyond the log", () => {
     const t = new FakeCluster();
-    assertViolation("commit only grows", /from 1 back to 0/, () => t.step(1n, { commit: 0 }));
+    assertViolation("monotonic commit index", /from 1 back to 0/, () => t.step(1n, { commit: 0 }));
     const u = new FakeCluster();
-    assertViolation("commit only grows", /its log ends at 0/, () => u.step(1n, { lastIndex: 0 }));
+    assertViolation("monotonic commit index", /its log ends at 0/, () => u.step(1n, { lastIndex: 0 }));
   });
 });
 
@@ -309,7 +313,7 @@ describe("fresh reads", () => {
     t.step(1n, {}, read);
     t.lead(2n, 3);
     t.drain(1n, { reads: [{ id: 7, index: 1 }] });
-    assertViolation("fresh reads", /nobody waits/, () => t.drain(1n, { reads: [{ id: 7, index: 1 }] }));
+    assertViolation("fresh reads", /not pending/, () => t.drain(1n, { reads: [{ id: 7, index: 1 }] }));
   });
 });
 
@@ -349,7 +353,7 @@ describe("configuration safety", () => {
     const t = new FakeCluster();
     t.write(2n, [membershipEntry(2, 2, four)]);
     t.step(2n, { membership: four });
-    assertViolation("configuration safety", /goes by voters 1,2,3,4, which is not in its log/, () =>
+    assertViolation("configuration safety", /uses voters 1,2,3,4, which is not in its log/, () =>
       t.write(2n, [noop(3, 2)], { truncateFrom: 2 }),
     );
   });

@@ -47,8 +47,8 @@ export class Properties implements EngineObserver, ObservedGroup {
       stepped: withHook("stepped"),
       advanced: withHook("advanced"),
       drained: withHook("drained"),
-      messageSeen: withHook("said"),
-      left: withHook("left"),
+      messageSeen: withHook("messageSeen"),
+      sent: withHook("sent"),
       applied: withHook("applied"),
     };
   }
@@ -113,7 +113,7 @@ export class Properties implements EngineObserver, ObservedGroup {
       const sender = this.#member(id);
       const [head] = message.pieces;
       if (sender === undefined || head === undefined) return;
-      for (const property of this.#on.left) property.sent?.(sender, message);
+      for (const property of this.#on.sent) property.sent?.(sender, message);
       this.#checkMessage(sender, message.to, head);
     } catch (error) {
       this.#failed(error);
@@ -141,7 +141,7 @@ export class Properties implements EngineObserver, ObservedGroup {
    */
   lost(id: MemberId, detectable = false): void {
     const member = this.members.get(id);
-    if (member !== undefined) member.loss = detectable && member.loss !== "hidden" ? "shows" : "hidden";
+    if (member !== undefined) member.loss = detectable && member.loss !== "hidden" ? "detectable" : "hidden";
   }
 
   /** These bytes, fed to an engine as a peer's message, are no engine's: whoever they name has not said it. */
@@ -168,7 +168,7 @@ export class Properties implements EngineObserver, ObservedGroup {
     const member = this.#member(id);
     if (member === undefined || member.incarnation !== incarnation) {
       throw new Error(
-        `life ${incarnation} of member ${id.toString(16)} goes on after life ${member?.incarnation ?? 0} began`,
+        `incarnation ${incarnation} of member ${id.toString(16)} is running after incarnation ${member?.incarnation ?? 0} started`,
       );
     }
     return member;
@@ -206,7 +206,7 @@ export class Properties implements EngineObserver, ObservedGroup {
   #checkMessage(sender: ObservedMember, to: MemberId, head: Uint8Array): void {
     const message = this.#inspector.message(head);
     if (message === null) return;
-    for (const property of this.#on.said) property.messageSeen?.(sender, to, message);
+    for (const property of this.#on.messageSeen) property.messageSeen?.(sender, to, message);
   }
 }
 

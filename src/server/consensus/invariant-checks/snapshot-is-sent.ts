@@ -8,7 +8,7 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
 export class SnapshotIsSent implements Property {
-  readonly name = "a snapshot on its way was asked for";
+  readonly name = "a pending snapshot is in flight";
   readonly source = "Effects.sendSnapshot; etcd-io/raft ReportSnapshot; databendlabs/openraft#1828";
   /** How many were asked for and are not reported, by peer. */
   readonly #open = new Map<ObservedMember, Map<MemberId, number>>();
@@ -35,7 +35,7 @@ export class SnapshotIsSent implements Property {
     if (reported.length === 0) return;
     for (const to of reported.splice(0)) {
       if (open.get(to) !== 0 || member.engine.status.peers.get(to)?.state !== "snapshot") continue;
-      violated(this, member, `waits for a snapshot to reach ${to.toString(16)}, and none is on its way`, { to });
+      violated(this, member, `waits for a snapshot to reach ${to.toString(16)}, and none is in flight`, { to });
     }
   }
 }

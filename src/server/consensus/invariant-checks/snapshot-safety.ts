@@ -24,7 +24,7 @@ export class SnapshotSafety implements Property {
 
   drained(member: ObservedMember, { installSnapshot, write }: Effects): void {
     if (installSnapshot !== null) this.#check(member, installSnapshot, "installs");
-    if (write !== null && write.snapshot !== null) this.#check(member, write.snapshot, "begins its log behind");
+    if (write !== null && write.snapshot !== null) this.#check(member, write.snapshot, "restarts its log after");
   }
 
   #check(member: ObservedMember, { index, epoch, membership }: SnapshotMeta, action: string): void {

@@ -30,7 +30,7 @@ export class StateMachineSafety implements Property {
       const entry = member.engine.entryAt(index);
       this.#checkEpoch(member, index, entry?.epoch ?? null);
       if (entry !== null && fingerprint(entry) !== committed.fingerprintAt(index)) {
-        violated(this, member, `commits another entry ${index} of epoch ${entry.epoch} than others did`, { index });
+        violated(this, member, `commits a conflicting entry ${index} of epoch ${entry.epoch}`, { index });
       }
     }
   }
@@ -39,7 +39,7 @@ export class StateMachineSafety implements Property {
     let last = member.emitted;
     if (installSnapshot !== null) {
       if (installSnapshot.index <= last) {
-        violated(this, member, `installs a snapshot at ${installSnapshot.index}, having given out ${last}`, {
+        violated(this, member, `installs a snapshot at ${installSnapshot.index}, having emitted ${last}`, {
           index: installSnapshot.index,
         });
       }
@@ -47,7 +47,7 @@ export class StateMachineSafety implements Property {
     }
     for (const entry of committed) {
       if (entry.index !== last + 1) {
-        violated(this, member, `gives out entry ${entry.index} behind ${last}`, { index: entry.index });
+        violated(this, member, `emits entry ${entry.index} after ${last}`, { index: entry.index });
       }
       this.#checkEpoch(member, entry.index, entry.epoch);
       // The very entry that was looked at when it was committed, unless the log has been compacted since.
@@ -55,7 +55,9 @@ export class StateMachineSafety implements Property {
         member.engine.entryAt(entry.index) !== entry &&
         fingerprint(entry) !== this.#group.committed.fingerprintAt(entry.index)
       ) {
-        violated(this, member, `gives out another entry ${entry.index} than was committed`, { index: entry.index });
+        violated(this, member, `emits a conflicting entry ${entry.index}, not the committed one`, {
+          index: entry.index,
+        });
       }
       last = entry.index;
     }
@@ -63,12 +65,12 @@ export class StateMachineSafety implements Property {
 
   applied(member: ObservedMember, index: number, state: number | string): void {
     if (index > member.emitted) {
-      violated(this, member, `applied ${index}, but only ${member.emitted} were given out`, { index });
+      violated(this, member, `applied ${index}, but only ${member.emitted} were emitted`, { index });
     }
     const known = this.#states.get(index);
     if (known === undefined) this.#states.set(index, { fingerprint: state, by: member.id });
     else if (known.fingerprint !== state) {
-      violated(this, member, `has another state after entry ${index} than member ${known.by.toString(16)}`, {
+      violated(this, member, `has a different state after entry ${index} than member ${known.by.toString(16)}`, {
         index,
         other: known.by,
         own: state,
@@ -81,6 +83,9 @@ export class StateMachineSafety implements Property {
     const known = this.#group.committed.epochAt(index);
     if (epoch === known) return;
     const actual = known === null ? "is not committed" : `was committed with epoch ${known}`;
-    violated(this, member, `holds entry ${index} of epoch ${epoch} for committed, which ${actual}`, { index, known });
+    violated(this, member, `considers entry ${index} of epoch ${epoch} committed, but that index ${actual}`, {
+      index,
+      known,
+    });
   }
 }

@@ -19,7 +19,7 @@ interface ObservedTransfer {
 }
 
 export class TransferTerminates implements Property {
-  readonly name = "a hand-over ends";
+  readonly name = "leadership transfer terminates";
   readonly source = "Raft thesis §3.10; etcd-io/raft TestLeaderTransferTimeout";
   readonly #transfers = new Map<ObservedMember, ObservedTransfer>();
 
@@ -45,7 +45,7 @@ export class TransferTerminates implements Property {
     violated(
       this,
       member,
-      `hands epoch ${now.epoch} to ${to.toString(16)} for ${Math.round(elapsedMs)} ms (election timeout ${options.electionTimeoutMs} ms)`,
+      `has been transferring epoch ${now.epoch} to ${to.toString(16)} for ${Math.round(elapsedMs)} ms (election timeout ${options.electionTimeoutMs} ms)`,
       { to, elapsedMs },
     );
   }

@@ -112,10 +112,11 @@ class Synod {
       quorum.map((id) => this.#slots[id] as Report),
     );
     this.#chosen.forEach((value, offset) => {
-      if (value !== undefined) assert.equal(list[offset], value, `round ${round} forgot slot ${offset + 1}`);
+      if (value !== undefined)
+        assert.equal(list[offset], value, `round ${round} lost the chosen value of slot ${offset + 1}`);
     });
     list.reduce((epoch, entry) => {
-      assert.ok(entry.epoch >= epoch, `the list of round ${round} falls at slot ${entry.index}`);
+      assert.ok(entry.epoch >= epoch, `the epochs of round ${round} decrease at slot ${entry.index}`);
       return entry.epoch;
     }, 0);
     this.#lists.set(round, [...list, noop(round, list.length + 1)]);
@@ -143,7 +144,7 @@ class Synod {
     while (slots.length < from) slots.push(null);
     for (let offset = from; offset < to; offset++) slots[offset] = accepted(list[offset] as Entry, round);
     const monotonic = dropDecreasingEpochs(slots, 0);
-    assert.ok(monotonic !== null, `what acceptor ${id} took of round ${round} falls`);
+    assert.ok(monotonic !== null, `acceptor ${id} has decreasing epochs in round ${round}`);
     this.#slots[id] = monotonic;
     this.#recordChosen(round, list);
   }

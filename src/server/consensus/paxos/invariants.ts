@@ -21,20 +21,24 @@ export function checkBasic(s: PaxosState): void {
   const { log, lead, ballots } = s;
   const leads = s.role === "leader";
   must(ballots.lastRound <= s.round, "accepted in a round above the promised one", s);
-  must(leads === (lead !== null), "leading without a leadership, or the reverse", s);
+  must(leads === (lead !== null), "the leader role and the leadership state disagree", s);
   checkCommon(s);
-  must((s.role === "candidate") === (s.candidacy !== null), "preparing without a candidacy, or the reverse", s);
+  must((s.role === "candidate") === (s.candidacy !== null), "the candidate role and the candidacy state disagree", s);
   if (leads || s.role === "candidate") {
-    must(s.proposer === s.id, "proposes in a round promised to another", s);
-    must(!s.untrusted, "proposes without being able to prove what it accepted", s);
+    must(s.proposer === s.id, "proposing in a round promised to another member", s);
+    must(!s.untrusted, "proposing while untrusted", s);
   }
   if (lead === null) return;
-  must(lead.noopIndex <= log.lastIndex + lead.waiting.length, "the leader's first own value is missing", s);
+  must(lead.noopIndex <= log.lastIndex + lead.waiting.length, "the leader's initial no-op is missing", s);
   must(lastHeldSlot(s, s.round) === log.lastIndex, "a leader has open slots that it did not propose", s);
-  must(lead.waiting.length === 0 || s.memberships.activeIndex === log.lastIndex, "values wait for no change", s);
+  must(
+    lead.waiting.length === 0 || s.memberships.activeIndex === log.lastIndex,
+    "values are queued without a pending membership change",
+    s,
+  );
   must(
     s.memberships.activeIndex <= s.decided || s.memberships.activeIndex === log.lastIndex,
-    "proposed behind an undecided change",
+    "proposed a value after an undecided membership change",
     s,
   );
 }
@@ -42,5 +46,5 @@ export function checkBasic(s: PaxosState): void {
 export function checkChange(before: PreviousState, s: PaxosState): void {
   checkCommonChange(before, s);
   if (s.round !== before.epoch) return;
-  must(before.proposer === 0n || s.proposer === before.proposer, "one round promised to two", s);
+  must(before.proposer === 0n || s.proposer === before.proposer, "promised one round to two proposers", s);
 }

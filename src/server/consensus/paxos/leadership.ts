@@ -93,7 +93,7 @@ export function proposeWaiting(s: PaxosState, lead: Leadership): void {
 
 function acceptOwn(s: PaxosState, entry: Entry): void {
   if (entry.index !== s.log.lastIndex + 1) {
-    throw new InvariantViolation(`slot ${entry.index} is to be proposed behind slot ${s.log.lastIndex}`);
+    throw new InvariantViolation(`cannot propose slot ${entry.index}: the log ends at slot ${s.log.lastIndex}`);
   }
   if (s.ballots.extend(entry.index, s.round)) s.saveState();
   append(s, entry);

@@ -21,8 +21,8 @@ describe("membership", () => {
     const call = c.reconfigure(leader, { set, remove: [1n, 2n, 3n] });
     const after = c.propose(leader, text("after"));
     c.runUntil(() => c.isCommitted(call) && c.isCommitted(after), 5_000, "both are decided");
-    c.runUntil(() => [4n, 5n, 6n].includes(c.leader), 5_000, "one of the new ones leads");
-    c.runUntil(() => c.agree([4n, 5n, 6n]), 5_000, "the new ones agree");
+    c.runUntil(() => [4n, 5n, 6n].includes(c.leader), 5_000, "a new voter becomes leader");
+    c.runUntil(() => c.agree([4n, 5n, 6n]), 5_000, "the new voters converge");
     assert.deepEqual(c.engine(c.leader).status.membership, createMembership([4n, 5n, 6n]));
     // The old ones know that they are out, and are quiet.
     for (const id of [1n, 2n, 3n]) assert.deepEqual(c.member(id).membership, createMembership([4n, 5n, 6n]));
@@ -38,14 +38,18 @@ describe("membership", () => {
       for (const id of [4n, 5n, 6n]) c.isolate(id);
       const set = [4n, 5n, 6n].map((id) => ({ id, role: "voter" as const }));
       const call = c.reconfigure(leader, { set, remove: [1n, 2n, 3n] });
-      c.runUntil(() => c.isCommitted(call), 1_000, "the old ones decide it");
+      c.runUntil(() => c.isCommitted(call), 1_000, "the old voters decide the change");
       c.crash(leader, survivors);
       c.heal();
-      c.runUntil(() => c.leader !== 0n && c.engine(c.leader).status.settled, 10_000, "somebody leads");
+      c.runUntil(() => c.leader !== 0n && c.engine(c.leader).status.settled, 10_000, "a leader is elected");
       const wanted = createMembership([4n, 5n, 6n]);
-      c.runUntil(() => [4n, 5n, 6n].every((id) => c.member(id).membership.voters.length > 0), 5_000, "they know");
+      c.runUntil(
+        () => [4n, 5n, 6n].every((id) => c.member(id).membership.voters.length > 0),
+        5_000,
+        "the new voters learn a membership",
+      );
       assert.deepEqual(c.engine(4n).status.membership, wanted);
-      c.runUntil(() => [4n, 5n, 6n].includes(c.leader), 10_000, "a new one leads");
+      c.runUntil(() => [4n, 5n, 6n].includes(c.leader), 10_000, "a new voter becomes leader");
     }
   });
 
@@ -149,6 +153,6 @@ describe("membership", () => {
     assert.equal(c.leader, 0n);
     c.heal();
     c.runUntil(() => c.leader === 2n, 10_000, "member 2 leads");
-    c.runUntil(() => c.member(1n).membership.voters[0] === 2n, 5_000, "member 1 knows that it may go");
+    c.runUntil(() => c.member(1n).membership.voters[0] === 2n, 5_000, "member 1 learns of its removal");
   });
 });

@@ -297,11 +297,11 @@ describe("invariants", () => {
   it("stop a member that finds itself in a state that cannot be", () => {
     const broken: [RegExp, (s: PaxosState) => void][] = [
       [/commit is beyond the last entry/, (s) => (s.commit = 9)],
-      [/applied is beyond what was given out/, (s) => (s.applied = 9)],
+      [/the applied index exceeds the emitted index/, (s) => (s.applied = 9)],
       [/accepted in a round above the promised one/, (s) => s.ballots.extend(2, 9)],
       [/the last entry is of a later epoch than the member/, (s) => s.log.append(noop(9, 2))],
-      [/leading without a leadership/, (s) => (s.role = "leader")],
-      [/preparing without a candidacy/, (s) => (s.role = "candidate")],
+      [/the leader role and the leadership state disagree/, (s) => (s.role = "leader")],
+      [/the candidate role and the candidacy state disagree/, (s) => (s.role = "candidate")],
     ];
     for (const [pattern, corrupt] of broken) {
       const first = genesis(createMembership([1n, 2n]), new Uint8Array(0));
@@ -320,8 +320,8 @@ describe("invariants", () => {
     before.capture(s);
     checkChange(before, s);
     s.proposer = 3n;
-    assert.throws(() => checkChange(before, s), /one round promised to two/);
+    assert.throws(() => checkChange(before, s), /promised one round to two proposers/);
     s.epoch = 4;
-    assert.throws(() => checkChange(before, s), /the epoch went back/);
+    assert.throws(() => checkChange(before, s), /the epoch decreased/);
   });
 });

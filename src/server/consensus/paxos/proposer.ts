@@ -180,7 +180,7 @@ function reportsOf(s: PaxosState, candidacy: Candidacy): Report[] {
   const first = s.decided + 1;
   const reports: Report[] = [openSlots(s, first)];
   for (const report of candidacy.reports.values()) {
-    assert(report.decided <= s.decided, "a report knows more to be decided than was learned from it");
+    assert(report.decided <= s.decided, "a promise reports decided slots that were not learned");
     const open = report.slots.slice(Math.max(0, first - report.first));
     reports.push(open.map((slot) => (slot.round === 0 ? null : slot)));
   }

@@ -27,7 +27,7 @@ export function phase1Size(voters: number, configured: Phase2Size): number {
   const size = Math.max(majority(voters), voters - accepting + 1);
   assert(
     size + accepting > voters && 2 * size > voters,
-    `quorums of ${size} and ${accepting} of ${voters} miss another`,
+    `quorums of ${size} and ${accepting} out of ${voters} do not intersect`,
   );
   return size;
 }

@@ -212,11 +212,11 @@ describe("a learner", () => {
           return false;
         },
         10_000,
-        "a snapshot of everything",
+        "the learner's snapshot covers all committed slots",
       );
       for (const id of c.members.keys()) c.crash(id);
       for (const id of c.members.keys()) c.start(id);
-      c.runUntil(() => c.leader !== 0n, 10_000, "somebody leads");
+      c.runUntil(() => c.leader !== 0n, 10_000, "a leader is elected");
       assert.notEqual(c.leader, 4n, `seed ${seed}`);
     }
   });
@@ -413,7 +413,7 @@ describe("reads", () => {
     c.network.filter = () => true;
     c.heal();
     c.start(old);
-    c.runUntil(() => c.readsDone.some(({ id }) => id === call), 2_000, "the read is answered");
+    c.runUntil(() => c.readsDone.some(({ id }) => id === call), 2_000, "the read completes");
     c.runUntil(() => c.agree([1n, 2n, 3n]), 5_000, "all agree");
     for (let index = 1; index <= c.committed; index++) assert.notEqual(text(c, c.leader, index), "ghost");
   });
@@ -435,7 +435,7 @@ describe("flexible quorums", () => {
     c.crash(leader);
     c.network.filter = () => true;
     c.run(20_000);
-    assert.equal(c.leader, 0n, `${a} alone may not know what was decided`);
+    assert.equal(c.leader, 0n, `${a} must not be elected alone: it may not know what was decided`);
     c.start(leader);
     c.run(20_000);
     assert.equal(c.leader, 0n);

@@ -39,7 +39,7 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
   if (epoch > s.round) becomeFollower(s, epoch, 0n, `a snapshot of epoch ${epoch} arrived`);
   else if (s.role !== "follower") becomeFollower(s, s.round, 0n, "a snapshot arrived");
   const suffix = dropDecreasingEpochs(openSlots(s, index + 1), epoch);
-  assert(suffix !== null, "what is accepted rises in epochs");
+  assert(suffix !== null, "the epochs of accepted values decrease within one round");
   installSnapshot(s, from, snapshot);
   s.ballots.reset();
   s.writes.restarted(snapshot, true);

@@ -158,7 +158,7 @@ export class PaxosState extends EngineState<Leadership> {
 
   /** Queues a message. `after`: the write that must be durable first; 0: none. */
   send(to: MemberId, message: Message, after = 0): void {
-    if (to === this.id) assert(false, "a member sends no message to itself");
+    if (to === this.id) assert(false, "a member must not send a message to itself");
     const envelope = {
       round: this.round,
       incarnation: this.incarnation,

@@ -181,7 +181,7 @@ describe("priorities", () => {
     c.runUntil(() => c.leader === 3n && c.engine(3n).status.settled, 30_000, "leadership back at member 3");
     const { epoch } = c.engine(3n).status;
     c.run(60_000);
-    assert.deepEqual([c.leader, c.engine(3n).status.epoch], [3n, epoch], "and it stays there");
+    assert.deepEqual([c.leader, c.engine(3n).status.epoch], [3n, epoch], "leadership stays at member 3");
   });
 
   it("do not bring leadership to a member that cannot keep up", () => {

@@ -16,15 +16,15 @@ export class PreviousState extends BasePreviousState {
 export function checkBasic(s: RaftState): void {
   const { log, lead } = s;
   const leads = s.role === "leader";
-  must(leads === (lead !== null), "leading without a leadership, or the reverse", s);
+  must(leads === (lead !== null), "the leader role and the leadership state disagree", s);
   checkCommon(s);
   if (leads || s.role === "candidate") {
-    must(s.vote === s.id, "stands or leads with another's vote", s);
-    must(!s.untrusted, "stands or leads without being able to prove what it acknowledged", s);
+    must(s.vote === s.id, "candidate or leader did not vote for itself", s);
+    must(!s.untrusted, "candidate or leader is untrusted", s);
   }
   if (lead === null) return;
   must(lead.noopIndex <= log.lastIndex, "the leader's first entry is missing", s);
-  must(log.lastEpoch === s.epoch, "the leader's last entry is not of its epoch", s);
+  must(log.lastEpoch === s.epoch, "the leader's last entry is not from its epoch", s);
 }
 
 export function checkChange(before: PreviousState, s: RaftState): void {

@@ -52,7 +52,7 @@ describe("Progress", () => {
     const p = progress();
     p.becomeSnapshot(4);
     assert.equal(p.canSend, false);
-    assert.throws(() => p.sent(5, 1), /while a snapshot is on its way/);
+    assert.throws(() => p.sent(5, 1), /while a snapshot is in flight/);
   });
 
   it("a restarted peer has acknowledged nothing, but is asked first for what it had", () => {

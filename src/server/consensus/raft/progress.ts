@@ -42,7 +42,7 @@ export class Progress extends BaseProgress {
       return;
     }
     if (this.state !== "replicate")
-      throw new InvariantViolation(`entries sent to ${this.id.toString(16)} while a snapshot is on its way`);
+      throw new InvariantViolation(`entries sent to ${this.id.toString(16)} while a snapshot is in flight`);
     this.addInflight({ lastIndex, bytes });
   }
 

@@ -139,13 +139,13 @@ describe("a Raft engine's assertions", () => {
 
   it("bite on a state that cannot be", () => {
     const broken: [(s: RaftState) => void, RegExp][] = [
-      [(s) => (s.applied = 3), /applied is beyond what was given out: follower 1 .* applied 3/],
-      [(s) => (s.emitted = 2), /gave out more than is committed/],
+      [(s) => (s.applied = 3), /the applied index exceeds the emitted index: follower 1 .* applied 3/],
+      [(s) => (s.emitted = 2), /the emitted index exceeds the commit index/],
       [(s) => (s.commit = 5), /commit is beyond the last entry: .* log 1 to 2 .* commit 5/],
       [(s) => (s.epoch = 0), /the last entry is of a later epoch/],
-      [(s) => (s.role = "leader"), /leading without a leadership/],
-      [(s) => (s.leader = 1n), /leading without believing so/],
-      [(s) => (s.role = "candidate"), /another's vote: candidate 1 .* vote 0/],
+      [(s) => (s.role = "leader"), /the leader role and the leadership state disagree/],
+      [(s) => (s.leader = 1n), /the role and the known leader disagree/],
+      [(s) => (s.role = "candidate"), /did not vote for itself: candidate 1 .* vote 0/],
     ];
     checkBasic(state());
     for (const [corrupt, pattern] of broken) {
@@ -157,11 +157,11 @@ describe("a Raft engine's assertions", () => {
 
   it("bite on a change that cannot be", () => {
     const broken: [(s: RaftState) => void, RegExp][] = [
-      [(s) => s.epoch--, /the epoch went back/],
-      [(s) => s.commit--, /commit went back: .* commit 1/],
+      [(s) => s.epoch--, /the epoch decreased/],
+      [(s) => s.commit--, /the commit index decreased: .* commit 1/],
       [(s) => (s.vote = 3n), /two votes in one epoch: .* vote 3/],
       [(s) => (s.leader = 3n), /two leaders in one epoch: .* leader 3/],
-      [(s) => s.emitted--, /what was given out went back/],
+      [(s) => s.emitted--, /the emitted index decreased/],
     ];
     for (const [corrupt, pattern] of broken) {
       const s = state();
@@ -286,6 +286,6 @@ describe("remote input", () => {
     const { notices } = harness.receive(2n, { type: "voteResponse", granted: false }, { epoch: 30 });
     assert.equal(harness.engine.status.role, "follower");
     assert.ok(notices.some(({ message }) => message.includes("2 is in epoch 30")));
-    assert.equal(ofType(harness.tick(30).sent, "preVote").length, 2, "and stands again soon");
+    assert.equal(ofType(harness.tick(30).sent, "preVote").length, 2, "the deposed leader starts an early pre-vote");
   });
 });

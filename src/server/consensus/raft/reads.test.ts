@@ -18,7 +18,7 @@ const respondToHeartbeat = (
   const [heartbeat] = ofType(effects.sent, "heartbeat").filter(
     ({ to, message }) => to === from && message.wantsResponse,
   );
-  assert.ok(heartbeat, "a round is under way");
+  assert.ok(heartbeat, "a heartbeat round is in flight");
   const { session, round, sentAt } = heartbeat.message;
   return harness.receive(from, { type: "heartbeatResponse", session, round, sentAt, promiseMs });
 };
@@ -33,12 +33,16 @@ describe("read index", () => {
     harness.engine.step({ type: "read", id: 2 }, harness.now);
     const effects = harness.take();
     assert.equal(ofType(effects.sent, "heartbeat").length, 2, "one round");
-    assert.equal(respondToHeartbeat(harness, 2n, old).reads.length, 0, "an answer to an earlier round says nothing");
+    assert.equal(
+      respondToHeartbeat(harness, 2n, old).reads.length,
+      0,
+      "a response to an earlier round confirms no reads",
+    );
     assert.deepEqual(respondToHeartbeat(harness, 2n, effects).reads, [
       { id: 1, index: 2 },
       { id: 2, index: 2 },
     ]);
-    assert.equal(respondToHeartbeat(harness, 3n, effects).reads.length, 0, "once");
+    assert.equal(respondToHeartbeat(harness, 3n, effects).reads.length, 0, "reads are confirmed only once");
   });
 
   it("a lost round is made good by the next heartbeat", () => {
@@ -180,7 +184,7 @@ describe("lease reads", () => {
   it("need a quorum's promise, which only members give that would remember it", () => {
     const harness = leader();
     respondToHeartbeat(harness, 2n, harness.tick(100), 0);
-    assert.equal(read(harness).reads.length, 0, "answered, but promised nothing");
+    assert.equal(read(harness).reads.length, 0, "the response carried no lease promise");
     respondToHeartbeat(harness, 2n, harness.tick(100), 1000);
     assert.equal(read(harness, 2).reads.length, 1);
 
@@ -212,7 +216,7 @@ describe("lease reads", () => {
     const before = c.time;
     c.crash(old);
     c.elect();
-    assert.ok(c.time - before > 850, `elected after ${c.time - before} ms, while the lease might have run`);
-    assert.ok(c.time - before < 1300, `elected after ${c.time - before} ms: no longer than the promise`);
+    assert.ok(c.time - before > 850, `elected after ${c.time - before} ms, while the lease may still have been valid`);
+    assert.ok(c.time - before < 1300, `elected after ${c.time - before} ms, too long after the promise expired`);
   });
 });

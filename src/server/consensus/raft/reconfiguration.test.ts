@@ -31,7 +31,7 @@ describe("membership changes", () => {
     assert.ok(ofType(sent, "append").some(({ to }) => to === 4n));
     harness.sync();
     harness.ack(2n, 3);
-    assert.equal(harness.engine.status.commit, 2, "three of four are needed now");
+    assert.equal(harness.engine.status.commit, 2, "the quorum is already three of four");
     assert.deepEqual(
       harness.ack(3n, 3).committed.map(({ kind }) => kind),
       [EntryKind.membership],
@@ -104,9 +104,9 @@ describe("membership changes", () => {
       [membership, lastIndex],
       [createMembership([1n, 2n, 3n, 4n, 5n].filter((id) => id !== removed)), before + 2],
     );
-    assert.deepEqual(voters(c, removed), membership.voters, "the removed member was told");
+    assert.deepEqual(voters(c, removed), membership.voters, "the removed member learned of its removal");
     const epochAfterRemoval = c.engine(removed).status.epoch;
     c.run(10_000);
-    assert.equal(c.engine(removed).status.epoch, epochAfterRemoval, "and stands no more");
+    assert.equal(c.engine(removed).status.epoch, epochAfterRemoval, "the removed member starts no elections");
   });
 });

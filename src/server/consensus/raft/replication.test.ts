@@ -15,7 +15,7 @@ describe("commit", () => {
     const { lastIndex } = harness.engine.status;
     harness.propose();
     assert.equal(harness.ack(2n, lastIndex + 1).committed.length, 0, "one peer, and a leader that has not synced");
-    assert.equal(harness.ack(3n, lastIndex + 1).committed.length, 1, "two peers are a quorum without it");
+    assert.equal(harness.ack(3n, lastIndex + 1).committed.length, 1, "two peers form a quorum without the leader");
     harness.propose();
     harness.ack(2n, lastIndex + 2);
     assert.equal(harness.sync().committed.length, 1);
@@ -104,7 +104,7 @@ describe("flow", () => {
     const won = harness.lead([2n, 3n]);
     assert.equal(ofType(won.sent, "append").filter(({ to }) => to === 2n).length, 1);
     harness.propose("a".repeat(40));
-    assert.equal(ofType(harness.propose("b".repeat(40)).sent, "append").length, 0, "the probe is out");
+    assert.equal(ofType(harness.propose("b".repeat(40)).sent, "append").length, 0, "the probe is still in flight");
     const opened = ofType(harness.ack(2n, 2).sent, "append");
     assert.deepEqual(
       opened.map(({ message }) => message.entries.length),
@@ -198,7 +198,7 @@ describe("a member that cannot prove what it acknowledged", () => {
     c.run(800);
     assert.deepEqual([c.engine(damaged).status.untrusted, c.isCommitted(call)], [true, false]);
     c.run(5000);
-    assert.equal(c.leader, 0n, "a leader and a member that does not count are no quorum");
+    assert.equal(c.leader, 0n, "the leader and an untrusted member do not form a quorum");
     c.start(other);
     c.runUntil(() => !c.engine(damaged).status.untrusted, 10_000, "trusted again");
     c.run(300);

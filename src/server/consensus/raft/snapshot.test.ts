@@ -101,7 +101,7 @@ describe("sending a snapshot", () => {
       c.propose(leader, new Uint8Array([i]));
       c.run(5);
     }
-    c.runUntil(() => c.agree([wiped]), 1000, "brought up");
+    c.runUntil(() => c.agree([wiped]), 1000, "the wiped member catches up");
   });
 });
 
@@ -179,10 +179,10 @@ describe("compaction", () => {
       harness.settle();
       return () => harness.step({ type: "compact", snapshot, upTo });
     };
-    assert.throws(at(meta(1, 9)), /covers entries that were never given out/);
+    assert.throws(at(meta(1, 9)), /covers entries that were never emitted/);
     assert.throws(at(meta(7, 2)), /is of epoch 7, the entry of 1/);
     assert.throws(at(meta(1, 2, createMembership([9n]))), /wrong membership/);
-    assert.throws(at(meta(1, 2), 3), /cannot forget entries up to 3/);
+    assert.throws(at(meta(1, 2), 3), /cannot discard entries up to 3/);
   });
 
   it("a restart begins behind the snapshot, and gives out only what follows", () => {

@@ -54,7 +54,7 @@ export class RaftState extends EngineState<Leadership> {
 
   /** Queues a message. `after`: the write that must be durable first; 0: none. */
   send(to: MemberId, message: Message, after = 0): void {
-    assert(to !== this.id, "a member sends no message to itself");
+    assert(to !== this.id, "a member must not send a message to itself");
     const envelope = {
       epoch: this.epoch,
       incarnation: this.incarnation,

@@ -73,7 +73,7 @@ export class LivenessCheck {
       if (calls.some((call) => cluster.isCommitted(call))) return;
     }
     const names = quorum.map((id) => id.toString(16)).join(",");
-    throw new SafetyViolation("a healthy quorum gets on", `no write at ${names} within ${MAX_ATTEMPTS / 2} s`, {
+    throw new SafetyViolation("a healthy quorum makes progress", `no write at ${names} within ${MAX_ATTEMPTS / 2} s`, {
       outside,
     });
   }
@@ -150,7 +150,11 @@ export class LivenessCheck {
       const completed = cluster.isCommitted(call) && cluster.readsDone.length > before;
       if (isStable && completed && cluster.agree(this.#currentMembers())) return;
     }
-    throw new SafetyViolation("all come together", `no progress for ${MAX_ATTEMPTS / 2} s after the faults ended`, {});
+    throw new SafetyViolation(
+      "all members converge",
+      `no progress for ${MAX_ATTEMPTS / 2} s after the faults ended`,
+      {},
+    );
   }
 
   #elect(): MemberId {
@@ -158,7 +162,7 @@ export class LivenessCheck {
       return this.#cluster.elect(30_000);
     } catch (error) {
       if (!(error instanceof Error) || error.name !== "Error") throw error;
-      throw new SafetyViolation("all come together", error.message, {});
+      throw new SafetyViolation("all members converge", error.message, {});
     }
   }
 

@@ -6,7 +6,7 @@ const categories = {
   /** The leader's wish that the receiver take over. */
   handOver: ["timeoutNow", "handOver"],
   /** Answers a heartbeat: what leases and reads rest on. */
-  heartbeatAnswer: ["heartbeatResponse", "pong"],
+  heartbeatResponse: ["heartbeatResponse", "pong"],
   acknowledgement: ["appendResponse", "accepted", "ack"],
   /** Shows that there is a leader. */
   leadership: ["append", "heartbeat", "accept", "propose", "ping", "leaderInfo"],

@@ -95,7 +95,7 @@ export class RaftHarness {
       const effects = this.tick(25);
       if (this.engine.status.role !== "follower") return effects;
     }
-    throw new Error("it does not stand for election");
+    throw new Error("the member did not start an election");
   }
 
   /** Time out and win the pre-vote: the effects in which it asks for votes. */

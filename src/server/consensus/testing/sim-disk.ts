@@ -51,7 +51,7 @@ export class SimDisk {
     const last = this.entries.at(-1);
     const first = write.entries[0];
     if (last !== undefined && first !== undefined && first.index !== last.index + 1) {
-      throw new Error(`write ${write.number} appends ${first.index} behind ${last.index}`);
+      throw new Error(`write ${write.number} appends ${first.index} after ${last.index}`);
     }
     for (const entry of write.entries) this.entries.push(entry);
     if (write.state !== null) this.state = write.state;

@@ -34,7 +34,7 @@ export interface SwarmPlan {
   readonly phase2: number | null;
 }
 
-const leaseScenarios: readonly TargetedScenarioName[] = ["forgottenPromises", "lateAnswers", "lateHandOver"];
+const leaseScenarios: readonly TargetedScenarioName[] = ["leaseAfterRestart", "delayedHeartbeats", "delayedTransfer"];
 
 export function drawPlan(seed: number): SwarmPlan {
   const random = new SeededRandom(seed ^ 0x5eed);

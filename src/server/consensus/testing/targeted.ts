@@ -4,40 +4,40 @@
  */
 
 import type { ScenarioContext } from "./scenario-context.ts";
-import { tornReturn } from "./targeted/crash-during-truncation.ts";
-import { lateAnswers } from "./targeted/delayed-heartbeats.ts";
-import { lateHandOver } from "./targeted/delayed-transfer.ts";
-import { hastyChanges } from "./targeted/early-reconfiguration.ts";
+import { crashDuringTruncation } from "./targeted/crash-during-truncation.ts";
+import { delayedHeartbeats } from "./targeted/delayed-heartbeats.ts";
+import { delayedTransfer } from "./targeted/delayed-transfer.ts";
+import { earlyReconfiguration } from "./targeted/early-reconfiguration.ts";
 import { figureEight } from "./targeted/figure-eight.ts";
-import { forgottenPromises } from "./targeted/lease-after-restart.ts";
+import { leaseAfterRestart } from "./targeted/lease-after-restart.ts";
 import { lostAcknowledgements } from "./targeted/lost-acknowledgements.ts";
-import { changeOfGuard } from "./targeted/mass-replacement.ts";
-import { echoes } from "./targeted/pre-restart-responses.ts";
-import { unawareLeader } from "./targeted/stale-leader.ts";
+import { massReplacement } from "./targeted/mass-replacement.ts";
+import { preRestartResponses } from "./targeted/pre-restart-responses.ts";
+import { staleLeader } from "./targeted/stale-leader.ts";
 
 export type TargetedScenarioName =
-  | "echoes"
+  | "preRestartResponses"
   | "figureEight"
-  | "forgottenPromises"
-  | "hastyChanges"
-  | "lateAnswers"
-  | "lateHandOver"
+  | "leaseAfterRestart"
+  | "earlyReconfiguration"
+  | "delayedHeartbeats"
+  | "delayedTransfer"
   | "lostAcknowledgements"
-  | "tornReturn"
-  | "unawareLeader"
-  | "changeOfGuard";
+  | "crashDuringTruncation"
+  | "staleLeader"
+  | "massReplacement";
 
 const scenarios: { readonly [name in TargetedScenarioName]: (context: ScenarioContext) => void } = {
-  echoes,
+  preRestartResponses,
   figureEight,
-  forgottenPromises,
-  hastyChanges,
-  lateAnswers,
-  lateHandOver,
+  leaseAfterRestart,
+  earlyReconfiguration,
+  delayedHeartbeats,
+  delayedTransfer,
   lostAcknowledgements,
-  tornReturn,
-  unawareLeader,
-  changeOfGuard,
+  crashDuringTruncation,
+  staleLeader,
+  massReplacement,
 };
 
 export const targetedScenarioNames: readonly TargetedScenarioName[] = Object.keys(scenarios) as TargetedScenarioName[];

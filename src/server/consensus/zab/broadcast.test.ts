@@ -151,7 +151,7 @@ describe("a follower", () => {
     assert.equal(ofType(sent, "ack")[0]?.message.ok, false);
     const again = follower();
     const response = again.receive(2n, ping(again, { expectedCount: 1 }), { epoch: 2, leads: true });
-    assert.equal(ofType(response.sent, "ack")[0]?.message.ok, true, "only the acknowledgement got lost");
+    assert.equal(ofType(response.sent, "ack")[0]?.message.ok, true, "only the acknowledgement was lost");
   });
 
   it("commits what a ping names only if it is the entry it holds", () => {

@@ -113,7 +113,7 @@ function conflictsWithCommitted(s: ZabState, from: MemberId, m: Propose): boolea
   if (!differs && !(m.newLeader && last < s.commit)) return false;
   s.notice(
     "warn",
-    `refused a history from ${formatId(from)} that contradicts what is committed here up to ${s.commit}`,
+    `refused a history from ${formatId(from)} that conflicts with the entries committed up to ${s.commit}`,
     {
       from: formatId(from),
       last,

@@ -73,7 +73,7 @@ export function countAcceptances(s: ZabState, lead: Leadership): void {
   } else if (outcome === "won") {
     assert(
       hasQuorum(s.memberships.active, (id) => accepted(id) === true),
-      "an epoch without a quorum",
+      "the epoch was not accepted by a quorum",
     );
     startSynchronisation(s, lead);
   }

@@ -65,7 +65,7 @@ describe("a member that looks for a leader", () => {
         [3n, 3n],
       ],
     );
-    assert.equal(notifications(harness.vote(2n, 3n, history(1, 1, 2))).length, 0, "nothing new");
+    assert.equal(notifications(harness.vote(2n, 3n, history(1, 1, 2))).length, 0, "an unchanged vote is not resent");
   });
 
   it("does not vote for who knows less, and answers with a better vote", () => {

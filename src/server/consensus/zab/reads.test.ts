@@ -14,7 +14,7 @@ const pong = (
   untrusted = false,
 ): HarnessEffects => {
   const [ping] = ofType(effects.sent, "ping").filter(({ to, message }) => to === from && message.wantsResponse);
-  assert.ok(ping, "a round is under way");
+  assert.ok(ping, "a heartbeat round is in flight");
   const { session, round, sentAt } = ping.message;
   return harness.receive(from, { type: "pong", session, round, sentAt, promiseMs }, { untrusted });
 };
@@ -28,7 +28,7 @@ describe("read index", () => {
     harness.engine.step({ type: "read", id: 1 }, harness.now);
     harness.engine.step({ type: "read", id: 2 }, harness.now);
     const effects = harness.take();
-    assert.equal(pong(harness, 2n, old).reads.length, 0, "an answer to an earlier round says nothing");
+    assert.equal(pong(harness, 2n, old).reads.length, 0, "a response to an earlier round confirms no read");
     assert.deepEqual(pong(harness, 2n, effects).reads, [
       { id: 1, index: 2 },
       { id: 2, index: 2 },

@@ -48,13 +48,13 @@ describe("a change of membership", () => {
       [4n, true],
     ]);
     harness.sync();
-    assert.equal(harness.ack(2n, 3).committed.length, 0, "two of four are no quorum of the new voters");
+    assert.equal(harness.ack(2n, 3).committed.length, 0, "two of four are not a quorum of the new voters");
     harness.accept(3n, { epoch: 0, last: { epoch: 0, index: 0 } }, { counts: false });
     assert.deepEqual(
       harness.ack(3n, 3).committed.map(({ index }) => index),
       [3],
     );
-    assert.deepEqual(harness.engine.status.membership.outgoing, [], "the joint membership is left by itself");
+    assert.deepEqual(harness.engine.status.membership.outgoing, [], "the joint membership is left automatically");
   });
 
   it("goes through in whole groups: one, several at once, learners, and back", () => {

@@ -27,7 +27,7 @@ const logOf = (cluster: Cluster, id: MemberId): string[] => {
 /** All come to hold the same. */
 const assertConverges = (cluster: Cluster, ids: readonly MemberId[] = three): void => {
   cluster.run(200);
-  cluster.runUntil(() => cluster.agree(ids), 10_000, "all have applied what is committed");
+  cluster.runUntil(() => cluster.agree(ids), 10_000, "all members have applied the committed entries");
   const [first = "", ...rest] = ids.map((id) => logOf(cluster, id).join(" "));
   for (const log of rest) assert.equal(log, first);
 };
@@ -42,7 +42,7 @@ describe("order on disk", () => {
     const last = harness.stream(2n, 2, { counter: 1, prevIndex: 3, prevEpoch: 1, newLeader: true });
     const [adopted] = ofType(last.sent, "ack");
     assert.deepEqual([adopted?.message.adopted, adopted?.after], [true, last.write?.number]);
-    assert.ok((first.write?.number ?? 9) < (last.write?.number ?? 0), "the history was written before");
+    assert.ok((first.write?.number ?? 9) < (last.write?.number ?? 0), "the history was written first");
   });
 
   it("keeps the old current epoch until the history is there; a crash between loses nothing [ZOOKEEPER-4643]", () => {
@@ -130,7 +130,7 @@ describe("a follower that is ahead", () => {
     const tail = cluster.member(old).disk.entries.length;
     cluster.start(old);
     assertConverges(cluster);
-    assert.ok(cluster.engine(old).status.lastIndex < tail + 1, "what nobody else had is gone");
+    assert.ok(cluster.engine(old).status.lastIndex < tail + 1, "the unreplicated entries are truncated");
   });
 
   it("is cut back across epochs, to the last entry they share and no further [testCrossEpochTrunc, testNewEpochZxid]", () => {
@@ -265,7 +265,7 @@ describe("epochs", () => {
     cluster.run(300);
     cluster.pause(old);
     for (const id of others(three, old)) cluster.feed(id, { type: "linkLost", peer: old });
-    cluster.runUntil(() => cluster.leader !== old, 5_000, "another leads");
+    cluster.runUntil(() => cluster.leader !== old, 5_000, "another member leads");
     const next = cluster.elect();
     const [call = 0] = proposeValues(cluster, next, 1);
     cluster.run(100);
@@ -289,7 +289,7 @@ describe("epochs", () => {
     cluster.member(stuck).disk.state = harness.state;
     cluster.properties.lost(stuck);
     cluster.start(stuck);
-    cluster.runUntil(() => (cluster.member(stuck).engine?.status.leader ?? 0n) !== 0n, 10_000, "it is led");
+    cluster.runUntil(() => (cluster.member(stuck).engine?.status.leader ?? 0n) !== 0n, 10_000, "it has a leader");
     assert.ok(cluster.engine(stuck).status.epoch > 41);
     assertConverges(cluster);
   });
@@ -365,7 +365,7 @@ describe("elections", () => {
     const leader = cluster.elect();
     cluster.run(500);
     for (const id of others(three, leader)) cluster.network.cutOneWay(id, leader);
-    cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 20_000, "another leads");
+    cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 20_000, "another member leads");
   });
 
   it("a leader is not kept in office by members that look for one because they do not hear it", () => {
@@ -377,7 +377,7 @@ describe("elections", () => {
     cluster.run(3_000);
     assert.equal(cluster.engine(cannotReceive).status.role, "preCandidate");
     cluster.network.cutOneWay(cannotSend, leader);
-    cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 20_000, "another leads");
+    cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 20_000, "another member leads");
   });
 
   it("a leader that is voted out hands over, and one that was removed disturbs nobody", () => {

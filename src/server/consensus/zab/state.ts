@@ -137,7 +137,7 @@ export class ZabState extends EngineState<Leadership> {
   describe(): string {
     return (
       `accepted from ${formatId(this.acceptedFrom)}, current epoch ${this.currentEpoch}, ` +
-      `host ${formatId(this.joinedLeader)}, phase ${this.lead?.phase ?? "none"}`
+      `joined leader ${formatId(this.joinedLeader)}, phase ${this.lead?.phase ?? "none"}`
     );
   }
 }

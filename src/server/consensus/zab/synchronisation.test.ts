@@ -83,7 +83,7 @@ class Pairing {
   #deliver(effects: readonly HarnessEffects[]): void {
     let toFollower = effects.flatMap(({ sent }) => sent.filter(({ to }) => to === 2n));
     for (let round = 0; toFollower.length > 0; round++) {
-      assert.ok(round < 100, "they never come to rest");
+      assert.ok(round < 100, "the message exchange does not terminate");
       const responses: HarnessEffects[] = [];
       for (const { envelope, message } of toFollower) {
         if (message.type === "propose") this.streamed++;
@@ -117,7 +117,7 @@ describe("the common point of two histories", () => {
         const point = commonPoint(ours, { index: theirs.lastIndex, epoch: theirs.lastEpoch });
         assert.ok(point !== null);
         if (point.certain) assert.equal(point.index, last);
-        else assert.ok(point.index >= last, `${point.index} is asked for, ${last} is shared`);
+        else assert.ok(point.index >= last, `probes ${point.index}, but the last shared index is ${last}`);
       }),
     );
   });

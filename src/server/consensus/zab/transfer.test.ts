@@ -47,8 +47,16 @@ describe("handing leadership over", () => {
     const harness = new ZabHarness();
     harness.invite(2n, 2, { leads: true });
     harness.sync();
-    assert.equal(harness.receive(3n, { type: "handOver" }, { epoch: 2 }).sent.length, 0, "only by its leader");
-    assert.equal(harness.receive(2n, { type: "handOver" }, { epoch: 1 }).sent.length, 0, "only of its epoch");
+    assert.equal(
+      harness.receive(3n, { type: "handOver" }, { epoch: 2 }).sent.length,
+      0,
+      "ignores a request from a non-leader",
+    );
+    assert.equal(
+      harness.receive(2n, { type: "handOver" }, { epoch: 1 }).sent.length,
+      0,
+      "ignores a request from another epoch",
+    );
     const { sent } = harness.receive(2n, { type: "handOver" }, { epoch: 2 });
     assert.deepEqual(
       ofType(sent, "leaderInfo").map(({ message, envelope }) => [message.transfer, envelope.epoch]),
@@ -90,7 +98,7 @@ describe("handing leadership over", () => {
     const leader = cluster.elect();
     cluster.member(leader).diskDelayMs = Number.POSITIVE_INFINITY;
     cluster.propose(leader, new Uint8Array([1]));
-    cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 5_000, "another leads");
+    cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 5_000, "another member leads");
     cluster.run(5_000);
     assert.notEqual(cluster.leader, leader);
   });

@@ -65,7 +65,7 @@ describe("a Zab engine's start", () => {
     const state = encodeHardState({ ...noHardState, acceptedEpoch: 4, acceptedFrom: 2n, currentEpoch: 4 });
     const harness = new ZabHarness({ voters: [], start: { state, snapshot, entries: [] } });
     assert.equal(harness.engine.status.epoch, 6);
-    assert.equal(ofType(harness.invite(2n, 6).sent, "ackEpoch").length, 0, "it accepted 6 from nobody");
+    assert.equal(ofType(harness.invite(2n, 6).sent, "ackEpoch").length, 0, "epoch 6 has no recorded proposer");
     assert.equal(ofType(harness.invite(2n, 6, { leads: true }).sent, "ackEpoch").length, 1);
   });
 });

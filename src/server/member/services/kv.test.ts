@@ -104,7 +104,7 @@ test("linearizable reads wait for the replica, serializable ones and transaction
     await client.call(TXN, TxnRequestSchema, TxnResponseSchema, readOnly(false));
     assert.equal(replica.reads, 2);
     await client.call(TXN, TxnRequestSchema, TxnResponseSchema, {});
-    assert.equal(replica.reads, 3, "comparisons alone are reads, too");
+    assert.equal(replica.reads, 3, "a transaction with no operations is a linearizable read");
     assert.equal(replica.proposed.length, 0, "a read was written into the log");
   });
 });
@@ -249,7 +249,7 @@ test("a range stream comes in pieces of one revision, and only the last has head
     const { messages, failure } = await client.stream("/etcdserverpb.KV/RangeStream", request);
     assert.equal(failure, null);
     const chunks = messages.map((message) => fromBinary(RangeStreamResponseSchema, message).rangeResponse);
-    assert.ok(chunks.length > 2, `${chunks.length} pieces`);
+    assert.ok(chunks.length > 2, `${chunks.length} chunks`);
     assert.equal(
       chunks.reduce((sum, chunk) => sum + (chunk?.kvs.length ?? 0), 0),
       90,

@@ -47,8 +47,8 @@ test("one at a time has a lock, in the order in which they came", async () => {
     const order: string[] = [];
     let inside = 0;
     const first = await lock(harness, 10n);
-    assert.equal(first, "door/a", "as etcdctl names it");
-    assert.equal(await lock(harness, 10n), first, "who has it, has it");
+    assert.equal(first, "door/a", "the key has the format that etcdctl uses");
+    assert.equal(await lock(harness, 10n), first, "locking again with the holder's lease returns the same key");
     const others: Promise<void>[] = [];
     for (const lease of leases.slice(1)) {
       const before = replica.keyspace.revision;
@@ -75,7 +75,7 @@ test("one at a time has a lock, in the order in which they came", async () => {
     assert.deepEqual(failure, { code: 5, details: "etcdserver: requested lease not found" });
     const noKey = await client.failure("/v3lockpb.Lock/Unlock", UnlockRequestSchema, {});
     assert.deepEqual(noKey, { code: 3, details: "etcdserver: key is not provided" });
-    assert.match(await lock(harness, 0n), /^door\/[0-9a-f]+$/, "without a lease there is one");
+    assert.match(await lock(harness, 0n), /^door\/[0-9a-f]+$/, "a lease is granted if the request has none");
   });
 });
 

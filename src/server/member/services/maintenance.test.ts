@@ -43,7 +43,7 @@ function put(replica: FakeReplica, key: string): void {
 test("status: a version that clients parse, sizes, indexes, and what is wrong", async () => {
   await withServer(async ({ client, replica }) => {
     const empty = await client.call(STATUS, StatusRequestSchema, StatusResponseSchema, {});
-    assert.ok(empty.dbSize > 0n, "etcdctl divides by it");
+    assert.ok(empty.dbSize > 0n, "dbSize must not be 0, because etcdctl divides by it");
     put(replica, "a");
     put(replica, "a");
     const status = await client.call(STATUS, StatusRequestSchema, StatusResponseSchema, {});

@@ -175,7 +175,7 @@ test("a caller that comes again at another member keeps its place, whatever the 
   assert.ok(again.acquired !== null);
   a.reconnect();
   await settle();
-  assert.ok(hasKey(b, 2n), "who has the lock has it still");
+  assert.ok(hasKey(b, 2n), "the holder's key still exists");
   assert.deepEqual([next.acquired, next.error], [null, null]);
   await b.queue.leave(again.acquired);
   await settle();
@@ -239,7 +239,7 @@ test("two calls of one lease have the lock together, and neither takes it from t
   assert.ok(one.acquired !== null);
   a.reconnect();
   await settle();
-  assert.ok(hasKey(b, 2n), "what was written late is not taken for the newest");
+  assert.ok(hasKey(b, 2n), "a delayed deletion does not remove a key that was written again");
 
   const [three, four] = [new LockCall(a, 3n), new LockCall(b, 3n)];
   await settle();
@@ -248,7 +248,7 @@ test("two calls of one lease have the lock together, and neither takes it from t
   assert.ok(three.acquired !== null && four.acquired !== null);
   new LockCall(a, 3n).cancel();
   await settle();
-  assert.ok(hasKey(b, 3n), "a lock that was had before is not given up");
+  assert.ok(hasKey(b, 3n), "a cancelled call does not release a lock that was already held");
 });
 
 test("a member that is cut off tells nobody of a lock that is lost already", async () => {
@@ -319,5 +319,5 @@ test("a call that took too long leaves no place behind, nor takes one from anoth
   a.commitLate = null;
   write();
   await settle();
-  assert.ok(hasKey(b, 3n), "who has the lock has it still");
+  assert.ok(hasKey(b, 3n), "the holder's key still exists");
 });

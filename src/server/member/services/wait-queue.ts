@@ -229,7 +229,7 @@ export class WaitQueue {
       this.#caller.sign(encodeCommand({ type: "txn", request })),
       options,
     );
-    assert(done.type === "txn", "a transaction is answered as one");
+    assert(done.type === "txn", "a txn command returns a txn result");
     return done;
   }
 
@@ -291,7 +291,7 @@ function wasAlreadyHead({ isFirst, written, revision }: JoinResult): boolean {
 /** What the range at the end of a transaction gave. */
 function lastRangeResult({ responses }: TxnResult): KeyValue | null {
   const found = responses.at(-1);
-  assert(found?.type === "range", "a transaction answers each operation in its place");
+  assert(found?.type === "range", "the transaction's last response is a range response");
   return found.result.kvs[0] ?? null;
 }
 

@@ -157,7 +157,7 @@ test("what cannot be granted is answered by one message with id -1, and the stre
     }
     cancel(stream, 77n);
     create(stream, { key: bytes("c") });
-    assert.equal((await stream.next()).watchId, 0n, "the cancel of an unknown id is answered by silence");
+    assert.equal((await stream.next()).watchId, 0n, "cancelling an unknown ID gets no response");
     stream.cancel();
   });
 });
@@ -174,7 +174,7 @@ test("ids are counted up past those that the client chose", async () => {
     cancel(stream, 4n);
     assert.equal((await stream.next()).canceled, true);
     create(stream, { key: bytes("a") });
-    assert.equal((await stream.next()).watchId, 5n, "an id was given a second time");
+    assert.equal((await stream.next()).watchId, 5n, "a watch ID was reused");
     stream.cancel();
   });
 });
@@ -221,7 +221,7 @@ test("progress is told on request, once for the stream, and only if it is true o
     await stream.next();
     requestProgress(stream);
     await settle(stream);
-    assert.equal(stream.unread, 0, "progress was told though a watcher starts later");
+    assert.equal(stream.unread, 0, "progress was sent although a watcher starts at a later revision");
     stream.cancel();
   });
 });
@@ -238,7 +238,7 @@ test("who asked to be notified is told of progress when nothing else happened", 
       assert.deepEqual(describeEvents(await stream.next()), ["put a@2"]);
       clock.advance(1_100);
       await settle(stream);
-      assert.equal(stream.unread, 0, "told though it had heard of an event");
+      assert.equal(stream.unread, 0, "progress was sent although the watcher had received an event");
       put(replica, "x", "1");
       clock.advance(1_100);
       const progress = await stream.next();
@@ -269,7 +269,11 @@ test("a revision too large for one message comes in fragments that follow each o
       );
       fragments.forEach(({ fragment }, at) => assert.equal(fragment, at < fragments.length - 1));
       const ids = responses.map(({ watchId }) => watchId);
-      assert.equal(ids.lastIndexOf(0n) - ids.indexOf(0n), fragments.length - 1, "something came between fragments");
+      assert.equal(
+        ids.lastIndexOf(0n) - ids.indexOf(0n),
+        fragments.length - 1,
+        "another response was sent between the fragments",
+      );
       assert.deepEqual(
         responses.filter(({ watchId }) => watchId === 1n).map(({ events, fragment }) => [events.length, fragment]),
         [[5, false]],
@@ -293,7 +297,7 @@ test("a client that does not read costs a bounded number of bytes, and misses no
       if (n % 50 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
     const events = replica.watches.counters.events;
-    assert.ok(events < 500, `${events} events were handed out to a client that does not read`);
+    assert.ok(events < 500, `${events} events were delivered to a client that does not read`);
     stream.call.resume();
     const seen: bigint[] = [];
     while (seen.length < 1_000) {
@@ -320,7 +324,7 @@ test("one watcher's backlog is sent in messages of bounded size, cut between rev
       const size = response.events.reduce((sum, { kv }) => sum + (kv?.value.length ?? 0), 0);
       assert.ok(size <= 1.2 * 2 ** 20, `a message of ${size} bytes`);
       const [first] = response.events;
-      assert.ok((first?.kv?.modRevision ?? 0n) > last, "a revision was cut");
+      assert.ok((first?.kv?.modRevision ?? 0n) > last, "a revision was split across messages");
       last = response.events.at(-1)?.kv?.modRevision ?? 0n;
       assert.ok((response.header?.revision ?? 0n) >= last);
       count += response.events.length;
@@ -377,7 +381,7 @@ test("however often progress is asked for at once, each watcher is looked at onc
 test("a half-closed stream ends when its last watcher is compacted", () => {
   const { call, catchUp } = setUpCompactedWatch();
   call.halfClose();
-  assert.equal(call.ended, 0, "its watcher goes on");
+  assert.equal(call.ended, 0, "the stream stays open while it has a watcher");
   catchUp();
   assert.deepEqual(
     call.written.map(({ created, canceled, compactRevision }) => [created, canceled, compactRevision]),

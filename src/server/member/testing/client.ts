@@ -59,7 +59,7 @@ export class TestClient {
     metadata: Record<string, string> = {},
   ): Promise<Failure> {
     const response = await this.raw(path, toBinary(input, create(input, request)), metadata);
-    if (response instanceof Uint8Array) throw new Error(`${path} was expected to fail, but answered`);
+    if (response instanceof Uint8Array) throw new Error(`${path} was expected to fail, but succeeded`);
     return response;
   }
 

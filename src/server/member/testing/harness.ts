@@ -71,7 +71,7 @@ export async function withServer(
   const replica = new FakeReplica(clock, members);
   const server = await startServer({ replica, environment, clientListenUrls: ["http://127.0.0.1:0"], options });
   const [address] = server.addresses;
-  if (address === undefined) throw new Error("the server listens nowhere");
+  if (address === undefined) throw new Error("the server has no listening address");
   const client = new TestClient(address);
   try {
     await test({ replica, client, clock, server, address, environment });

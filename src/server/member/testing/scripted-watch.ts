@@ -31,7 +31,7 @@ export class ScriptedCall implements BidiCall {
   }
 
   write(bytes: Uint8Array): boolean {
-    assert.equal(this.ended, 0, "written to after its end");
+    assert.equal(this.ended, 0, "write after the stream ended");
     this.written.push(fromBinary(WatchResponseSchema, bytes));
     return this.writable;
   }

@@ -52,7 +52,7 @@ function diallerOf(channel: Channel): Dialler {
   return {
     endpoint: channel.endpoint,
     dial: async (_timeoutMs, signal) => {
-      if (signal?.aborted === true) throw new Error("given up");
+      if (signal?.aborted === true) throw new Error("the connection attempt was aborted");
       return channel;
     },
   };

@@ -71,7 +71,7 @@ function silent(): { method: Method; started: Promise<Call> } {
 
 function failed(promise: Promise<unknown>): Promise<CallFailure> {
   return promise.then(
-    () => assert.fail("it was answered"),
+    () => assert.fail("the call succeeded unexpectedly"),
     (error: CallFailure) => error,
   );
 }
@@ -293,7 +293,7 @@ describe("a stream", () => {
     stream.send("");
     await blocked.promise;
     await delay(20);
-    assert.deepEqual([written, consumed], [8, 0], "a window is on its way, and nothing was given");
+    assert.deepEqual([written, consumed], [8, 0], "one window of responses was sent, and none was delivered");
     stream.resume();
     assert.equal(await done.promise, null);
     assert.deepEqual([written, consumed], [CHUNKS, CHUNKS]);
@@ -314,7 +314,7 @@ describe("a stream", () => {
     const stream = fixture.channel.open(method("/bidi"), { reply: () => undefined, ended: () => undefined });
     for (const text of ["1", "2", "3"]) stream.send(text);
     while (seen.length === 0) await delay(1);
-    assert.deepEqual(seen, ["1"], "they came together");
+    assert.deepEqual(seen, ["1"], "only the first request of the batch was delivered");
     calls[0]?.resume();
     assert.deepEqual(seen, ["1", "2"]);
     calls[0]?.resume();
@@ -325,8 +325,8 @@ describe("a stream", () => {
     const started = Promise.withResolvers<BidiCall>();
     await using fixture = setUp(bidi((call) => started.resolve(call)));
     const stream = fixture.channel.open(method("/bidi"), {
-      reply: () => assert.fail("a reply after its end"),
-      ended: () => assert.fail("an end after its end"),
+      reply: () => assert.fail("a response arrived after the cancellation"),
+      ended: () => assert.fail("an end event arrived after the cancellation"),
     });
     const call = await started.promise;
     const cancelled = new Promise<void>((resolve) => call.onCancel(resolve));

@@ -113,7 +113,7 @@ export class MemoryStorage implements GroupStorage {
   }
 
   async release(upTo: number): Promise<void> {
-    assert(upTo <= (this.#disk.snapshot?.meta.index ?? 0), `released up to ${upTo} without a snapshot of it`);
+    assert(upTo <= (this.#disk.snapshot?.meta.index ?? 0), `released the log up to ${upTo}, which no snapshot covers`);
     this.#disk.entries = this.#disk.entries.filter(({ index }) => index > upTo);
   }
 }

@@ -215,7 +215,7 @@ export class TestCluster {
     const results = this.propose(id, command);
     await this.timeline.run(30_000, () => results.length > 0);
     const [result] = results;
-    if (result === undefined) throw new Error(`no answer to ${command.type} within 30 s`);
+    if (result === undefined) throw new Error(`no result for ${command.type} within 30 s`);
     return result;
   }
 
@@ -230,7 +230,7 @@ export class TestCluster {
     const results: (string | null)[] = [];
     this.replica(id).linearize((error) => results.push(error === null ? null : error.message));
     await this.timeline.run(30_000, () => results.length > 0);
-    if (results[0] !== null) throw new Error(results[0] ?? "no answer within 30 s");
+    if (results[0] !== null) throw new Error(results[0] ?? "the read did not complete within 30 s");
     return this.local(id, key);
   }
 

@@ -155,7 +155,7 @@ test("what cannot be is refused as by etcd, and root cannot lock itself out", ()
   ];
   assert.equal(fixture.change({ operation: Op.userAdd, user: "machine" }), "ok");
   assert.equal(fixture.change({ operation: Op.userChangePassword, user: "machine", secret: "y" }), "ok");
-  assert.equal(fixture.keyspace.auth.passwordOf("machine"), "", "nobody can log in as it, still");
+  assert.equal(fixture.keyspace.auth.passwordOf("machine"), "", "the user still has no password");
   const { revision } = fixture.keyspace.auth;
   for (const [change, code] of cases) assert.equal(fixture.change(change), code);
   assert.equal(fixture.keyspace.auth.revision, revision);

@@ -37,7 +37,7 @@ export class History implements HistorySource {
   }
 
   forEachChange(from: number, visit: (record: KeyRecord) => boolean): void {
-    assert.ok(from >= this.compactRevision, `asked for ${from}, compacted at ${this.compactRevision}`);
+    assert.ok(from >= this.compactRevision, `requested revision ${from}, compacted at ${this.compactRevision}`);
     let low = 0;
     let high = this.all.length;
     while (low < high) {

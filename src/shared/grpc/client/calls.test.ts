@@ -35,7 +35,7 @@ test("nothing is told of an answer before its status has come", () => {
   const { recorder } = t.call("a");
   t.server.head(1);
   t.server.message(1, "b");
-  assert.deepEqual([recorder.messages, recorder.outcome], [[], "under way"]);
+  assert.deepEqual([recorder.messages, recorder.outcome], [[], "in flight"]);
   t.server.trailers(1, GrpcStatus.aborted, "no");
   assert.deepEqual([recorder.messages, recorder.outcome, recorder.text], [[], "status 10", "no"]);
 });
@@ -88,7 +88,7 @@ test("a text with blanks around it is no malformed one", () => {
 test("a stream carries messages both ways until the server ends it, and is then ended on our side, too", () => {
   const t = new TestClient();
   const { call, recorder } = t.stream();
-  assert.equal(t.server.request(1).headers.length, 1, "it is begun before its first message");
+  assert.equal(t.server.request(1).headers.length, 1, "the headers are sent before the first message");
   t.server.head(1);
   t.send(call, "a");
   t.send(call, "b");
@@ -120,7 +120,7 @@ test("what was given up is reset, says no more, and is told nothing; others go o
   assert.equal(t.server.request(1).reset, ErrorCode.cancel);
   t.server.respond(1, "late");
   t.server.respond(3, "b");
-  assert.equal(one.recorder.outcome, "under way");
+  assert.equal(one.recorder.outcome, "in flight");
   assert.deepEqual(other.recorder.messages, ["b"]);
 });
 
@@ -279,7 +279,7 @@ test("a server's reset says what became of the call", () => {
     const { recorder } = t.call("a");
     t.server.send(t.server.script.reset(1, code));
     assert.deepEqual([recorder.outcome, recorder.fault?.status], [outcome, status]);
-    assert.equal(t.server.request(1).reset, null, "it is not answered by one");
+    assert.equal(t.server.request(1).reset, null, "the client sends no RST_STREAM in response");
   }
 });
 

@@ -75,7 +75,7 @@ test("the conversation is understood", () => {
     ["status 5", "not there", []],
     ["lost, not arrived", "", []],
     ["status 0", "", ["x".repeat(300)]],
-    ["under way", "", []],
+    ["in flight", "", []],
   ]);
 });
 

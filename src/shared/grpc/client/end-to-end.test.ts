@@ -99,7 +99,7 @@ test("every call is answered as it should be, or given up and never heard of", (
             const { call, recorder } = pair.call(step.type === "echo" ? "Echo" : "Fail", step.text);
             if (step.isCancelled) call.cancel();
             const done = step.type === "echo" ? "status 0" : `status ${GrpcStatus.notFound}`;
-            checks.push(() => assert.equal(recorder.outcome, step.isCancelled ? "under way" : done));
+            checks.push(() => assert.equal(recorder.outcome, step.isCancelled ? "in flight" : done));
           }
         }
         // Streams hold their places until they are given up.
@@ -140,7 +140,7 @@ test("a server that is cut ends calls that may have arrived, and its deadline is
   const interrupted = pair.call("Hold", "b", 1_001);
   clock.advance(1_000);
   assert.equal(late.recorder.outcome, "overdue, may have arrived");
-  assert.equal(pair.server.cancellations, 1, "the server was told that nobody waits");
+  assert.equal(pair.server.cancellations, 1, "the call also ended on the server");
   void pair.server.grpcServer.close(0);
   clock.runImmediates();
   assert.equal(interrupted.recorder.outcome, "lost, may have arrived");

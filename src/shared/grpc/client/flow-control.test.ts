@@ -114,7 +114,7 @@ test("as many calls are under way as the server takes; the others wait, in their
   t.server.respond(9, "e!");
   assert.deepEqual(
     calls.map(({ recorder }) => recorder.messages[0] ?? recorder.outcome),
-    ["under way", "b!", "c!", "broken, may have arrived", "e!"],
+    ["in flight", "b!", "c!", "broken, may have arrived", "e!"],
   );
 });
 

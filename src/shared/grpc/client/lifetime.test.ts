@@ -27,7 +27,7 @@ test("GOAWAY: what the server took is finished, the rest certainly has not arriv
   assert.match(t.client.reason?.message ?? "", /the server is closing the connection$/);
   assert.deepEqual(
     [accepted, late, unsent].map(({ recorder }) => recorder.outcome),
-    ["under way", "lost, not arrived", "lost, not arrived"],
+    ["in flight", "lost, not arrived", "lost, not arrived"],
   );
   t.clock.runImmediates();
   assert.deepEqual(t.server.streamIds, [1, 3]);
@@ -51,7 +51,7 @@ test("GOAWAY in two steps: the second says which was the last", () => {
   t.server.goAway(5);
   assert.deepEqual(
     calls.map(({ recorder }) => recorder.outcome),
-    ["under way", "under way", "lost, not arrived"],
+    ["in flight", "in flight", "lost, not arrived"],
   );
   t.server.respond(3, "b!");
   t.server.wire.destroy();
@@ -115,7 +115,7 @@ test("of calls that end together, one may give up another", () => {
     other.call.cancel();
   };
   t.server.wire.destroy();
-  assert.deepEqual([one.recorder.outcome, other.recorder.outcome], ["lost, may have arrived", "under way"]);
+  assert.deepEqual([one.recorder.outcome, other.recorder.outcome], ["lost, may have arrived", "in flight"]);
 });
 
 test("close ends all at once", () => {
@@ -139,7 +139,7 @@ test("a call without an answer ends when its time is over", () => {
   const t = new TestClient();
   const { recorder } = t.call("a", 1_000);
   t.clock.advance(999);
-  assert.equal(recorder.outcome, "under way");
+  assert.equal(recorder.outcome, "in flight");
   t.clock.advance(2);
   assert.equal(recorder.outcome, "overdue, may have arrived");
   t.clock.runImmediates();

@@ -22,13 +22,13 @@ type Play = (t: TestClient) => void;
 
 /** With a call on stream 1 under way, and one on stream 3 that the server has ended. */
 const CONNECTION_ERRORS: readonly (readonly [name: string, play: Play, code: ErrorCode, errorPattern: RegExp])[] = [
-  ["DATA of the connection", (t) => t.server.send(frame(FrameType.data, 0, 0, EMPTY)), 1, /DATA must belong/],
-  ["HEADERS of the connection", (t) => t.server.send(frame(FrameType.headers, 4, 0, EMPTY)), 1, /HEADERS must/],
-  ["RST_STREAM of the connection", (t) => t.server.send(resetStreamFrame(0, 0)), 1, /RST_STREAM must/],
-  ["PRIORITY of the connection", (t) => t.server.send(frame(FrameType.priority, 0, 0, EMPTY)), 1, /PRIORITY must/],
-  ["SETTINGS of a stream", (t) => t.server.send(frame(FrameType.settings, 0, 1, EMPTY)), 1, /SETTINGS must not/],
-  ["PING of a stream", (t) => t.server.send(frame(FrameType.ping, 0, 1, new Uint8Array(8))), 1, /PING must not/],
-  ["GOAWAY of a stream", (t) => t.server.send(frame(FrameType.goAway, 0, 1, new Uint8Array(8))), 1, /GOAWAY must/],
+  ["DATA on stream 0", (t) => t.server.send(frame(FrameType.data, 0, 0, EMPTY)), 1, /DATA must belong/],
+  ["HEADERS on stream 0", (t) => t.server.send(frame(FrameType.headers, 4, 0, EMPTY)), 1, /HEADERS must/],
+  ["RST_STREAM on stream 0", (t) => t.server.send(resetStreamFrame(0, 0)), 1, /RST_STREAM must/],
+  ["PRIORITY on stream 0", (t) => t.server.send(frame(FrameType.priority, 0, 0, EMPTY)), 1, /PRIORITY must/],
+  ["SETTINGS with a stream ID", (t) => t.server.send(frame(FrameType.settings, 0, 1, EMPTY)), 1, /SETTINGS must not/],
+  ["PING with a stream ID", (t) => t.server.send(frame(FrameType.ping, 0, 1, new Uint8Array(8))), 1, /PING must not/],
+  ["GOAWAY with a stream ID", (t) => t.server.send(frame(FrameType.goAway, 0, 1, new Uint8Array(8))), 1, /GOAWAY must/],
   [
     "a short PING",
     (t) => t.server.send(frame(FrameType.ping, 0, 0, new Uint8Array(7))),
@@ -38,34 +38,39 @@ const CONNECTION_ERRORS: readonly (readonly [name: string, play: Play, code: Err
   ["a short GOAWAY", (t) => t.server.send(frame(FrameType.goAway, 0, 0, new Uint8Array(7))), 6, /at least 8 bytes/],
   ["a short RST_STREAM", (t) => t.server.send(frame(FrameType.resetStream, 0, 1, EMPTY)), 6, /4 bytes/],
   ["a short WINDOW_UPDATE", (t) => t.server.send(frame(FrameType.windowUpdate, 0, 1, EMPTY)), 6, /4 bytes/],
-  ["odd SETTINGS", (t) => t.server.send(frame(FrameType.settings, 0, 0, new Uint8Array(5))), 6, /multiple of six/],
   [
-    "an acknowledgement that says more",
+    "SETTINGS with an invalid length",
+    (t) => t.server.send(frame(FrameType.settings, 0, 0, new Uint8Array(5))),
+    6,
+    /multiple of six/,
+  ],
+  [
+    "a SETTINGS acknowledgement with a payload",
     (t) => t.server.send(frame(FrameType.settings, 1, 0, new Uint8Array(6))),
     6,
     /0 bytes/,
   ],
   ["SETTINGS_ENABLE_PUSH", (t) => t.server.sendSettings([[Setting.enablePush, 1]]), 1, /SETTINGS_ENABLE_PUSH to 1/],
   [
-    "a frame size that may not be",
+    "an invalid SETTINGS_MAX_FRAME_SIZE",
     (t) => t.server.sendSettings([[Setting.maxFrameSize, 100]]),
     1,
     /SETTINGS_MAX_FRAME_SIZE is 100/,
   ],
   [
-    "a window that may not be",
+    "an invalid SETTINGS_INITIAL_WINDOW_SIZE",
     (t) => t.server.sendSettings([[Setting.initialWindowSize, 2 ** 31]]),
     3,
     /largest window/,
   ],
-  ["a push", (t) => t.server.send(frame(FrameType.pushPromise, 4, 1, new Uint8Array(4))), 1, /PUSH_PROMISE/],
+  ["PUSH_PROMISE", (t) => t.server.send(frame(FrameType.pushPromise, 4, 1, new Uint8Array(4))), 1, /PUSH_PROMISE/],
   [
     "DATA for a stream that was not opened",
     (t) => t.server.send(frame(FrameType.data, 0, 9, EMPTY)),
     1,
     /stream 9, which was not/,
   ],
-  ["HEADERS for a stream of the server's", (t) => t.server.head(2), 1, /stream 2, which was not/],
+  ["HEADERS for a server-initiated stream", (t) => t.server.head(2), 1, /stream 2, which was not/],
   [
     "RST_STREAM for a stream that was not opened",
     (t) => t.server.send(resetStreamFrame(9, 8)),
@@ -78,24 +83,24 @@ const CONNECTION_ERRORS: readonly (readonly [name: string, play: Play, code: Err
     1,
     /stream 9, which/,
   ],
-  ["DATA behind the end", (t) => t.server.message(3, "x"), 5, /stream 3, which the server had ended/],
-  ["HEADERS behind the end", (t) => t.server.trailers(3), 5, /stream 3, which the server had ended/],
-  ["WINDOW_UPDATE by nothing", (t) => t.server.send(windowUpdateFrame(0, 0)), 1, /increment of 0/],
+  ["DATA after END_STREAM", (t) => t.server.message(3, "x"), 5, /stream 3, which the server had ended/],
+  ["HEADERS after END_STREAM", (t) => t.server.trailers(3), 5, /stream 3, which the server had ended/],
+  ["WINDOW_UPDATE with an increment of 0", (t) => t.server.send(windowUpdateFrame(0, 0)), 1, /increment of 0/],
   ["a window beyond 2^31 - 1", (t) => t.server.send(windowUpdateFrame(0, 2 ** 31 - 1)), 3, /grew beyond/],
   [
-    "CONTINUATION of nothing",
+    "CONTINUATION without HEADERS",
     (t) => t.server.send(frame(FrameType.continuation, 4, 1, EMPTY)),
     1,
     /CONTINUATION without/,
   ],
   [
-    "something within a header block",
+    "another frame inside a header block",
     (t) => t.server.send(frame(FrameType.headers, 0, 1, EMPTY), frame(FrameType.ping, 0, 0, new Uint8Array(8))),
     1,
     /expected CONTINUATION/,
   ],
   [
-    "a header block without end",
+    "too many CONTINUATION frames",
     (t) => {
       t.server.send(frame(FrameType.headers, 0, 1, EMPTY));
       for (let n = 0; n < 17; n++) t.server.send(frame(FrameType.continuation, 0, 1, EMPTY));
@@ -104,7 +109,7 @@ const CONNECTION_ERRORS: readonly (readonly [name: string, play: Play, code: Err
     /more than 16 CONTINUATION/,
   ],
   [
-    "a header block that cannot be read",
+    "a header block that cannot be decoded",
     (t) => t.server.send(frame(FrameType.headers, 4, 1, Uint8Array.of(0xff))),
     9,
     /cannot be read/,
@@ -142,33 +147,33 @@ for (const [name, play, code, errorPattern] of CONNECTION_ERRORS) {
 }
 
 const MALFORMED: readonly (readonly [name: string, play: Play, code: ErrorCode, errorPattern: RegExp])[] = [
-  ["DATA in front", (t) => t.server.message(1, "a"), 1, /received DATA before/],
+  ["DATA before HEADERS", (t) => t.server.message(1, "a"), 1, /received DATA before/],
   ["no :status", (t) => t.server.head(1, [["a", "b"]]), 1, /:status is missing/],
-  ["a :status that is none", (t) => t.server.head(1, [[":status", "abc"]]), 1, /invalid :status "abc"/],
-  ["two :status", (t) => t.server.head(1, [...HEAD.slice(0, 1), ...HEAD]), 1, /duplicate :status/],
-  ["a late :status", (t) => t.server.head(1, HEAD.toReversed()), 1, /follows a regular/],
+  ["a non-numeric :status", (t) => t.server.head(1, [[":status", "abc"]]), 1, /invalid :status "abc"/],
+  ["two :status fields", (t) => t.server.head(1, [...HEAD.slice(0, 1), ...HEAD]), 1, /duplicate :status/],
+  [":status after a regular field", (t) => t.server.head(1, HEAD.toReversed()), 1, /follows a regular/],
   [
-    "another pseudo-header field",
+    "a request pseudo-header field",
     (t) => t.server.head(1, [[":path", "/"]] as Pairs),
     1,
     /:path is not a valid response header/,
   ],
   ["an upper-case name", (t) => t.server.head(1, [...HEAD, ["Upper", "x"]]), 1, /"Upper"/],
-  ["a field of one connection", (t) => t.server.head(1, [...HEAD, ["connection", "x"]]), 1, /not allowed in HTTP\/2/],
+  ["a connection-specific field", (t) => t.server.head(1, [...HEAD, ["connection", "x"]]), 1, /not allowed in HTTP\/2/],
   [
-    "more fields than we take",
+    "a header list above the size limit",
     (t) => t.server.send(t.server.script.headers(1, [...HEAD, ["x", "y".repeat(70_000)]], { pieces: 6 })),
     1,
     /more than 65536 bytes/,
   ],
   [
-    "an end with what is no answer yet",
+    "END_STREAM on an informational status",
     (t) => t.server.send(t.server.script.headers(1, [[":status", "100"]], { endStream: true })),
     1,
     /ends with :status 100/,
   ],
   [
-    "trailers that do not end",
+    "trailers without END_STREAM",
     (t) => {
       t.server.head(1);
       t.server.head(1, [["grpc-status", "0"]]);
@@ -185,10 +190,10 @@ const MALFORMED: readonly (readonly [name: string, play: Play, code: ErrorCode, 
     1,
     /received a second :status/,
   ],
-  ["WINDOW_UPDATE of its own by nothing", (t) => t.server.send(windowUpdateFrame(1, 0)), 1, /increment of 0/],
-  ["a window of its own beyond 2^31 - 1", (t) => t.server.send(windowUpdateFrame(1, 2 ** 31 - 1)), 3, /grew beyond/],
+  ["a stream WINDOW_UPDATE with an increment of 0", (t) => t.server.send(windowUpdateFrame(1, 0)), 1, /increment of 0/],
+  ["a stream window beyond 2^31 - 1", (t) => t.server.send(windowUpdateFrame(1, 2 ** 31 - 1)), 3, /grew beyond/],
   [
-    "more DATA than it was allowed",
+    "more DATA than the window allows",
     (t) => {
       t.server.head(1);
       // A message that is to come as a whole is allowed as a whole, these are not.

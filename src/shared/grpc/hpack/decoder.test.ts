@@ -191,7 +191,7 @@ test("answers are written with indexes where the static table has them, and read
   const decoder = new HpackDecoder(4096, MAX_LIST);
   const { version } = decoder;
   assert.deepEqual(decode(decoder, block), fields);
-  assert.equal(decoder.version, version, "nothing for the reader to keep");
+  assert.equal(decoder.version, version, "the dynamic table is unchanged");
 });
 
 test("a list above the limit is read to its end and not kept, and the table stays in step", () => {

@@ -72,6 +72,6 @@ test("padding must be the beginning of the end of string, and shorter than an oc
   assert.equal(decode([0b00000_110]), null);
   assert.equal(decode([zero, 0xff]), null);
   assert.equal(decode([0xff]), null);
-  assert.equal(decode([0xff, 0xff, 0xff, 0xff]), null, "the end of string itself");
+  assert.equal(decode([0xff, 0xff, 0xff, 0xff]), null, "the EOS symbol itself");
   assert.deepEqual(decode([]), []);
 });

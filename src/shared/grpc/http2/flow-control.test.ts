@@ -63,7 +63,7 @@ test("a changed SETTINGS_INITIAL_WINDOW_SIZE changes the windows of open streams
   assert.equal(client.response(1).body.length, 1_001);
   client.set(Setting.initialWindowSize, 10_000);
   assert.equal(client.response(1).messages[0]?.length, 5_000);
-  assert.equal(client.count(FrameType.settings), 4, "ours, and three acknowledgements");
+  assert.equal(client.count(FrameType.settings), 4, "the server's own SETTINGS, and three acknowledgements");
 });
 
 test("frames are as large as the client takes, and no larger", () => {
@@ -88,7 +88,7 @@ test("a large request is granted what it needs at once, and small ones now and t
   while (sent < bytes.length) {
     rounds += 1;
     const allowed = DEFAULT_WINDOW + client.granted(1);
-    assert.ok(allowed > sent, "the server lets the client go on");
+    assert.ok(allowed > sent, "the server grants more window");
     while (sent < Math.min(allowed, bytes.length)) {
       const end = Math.min(sent + 16_384, allowed, bytes.length);
       client.send(client.script.data(1, bytes.subarray(sent, end), end === bytes.length));
@@ -136,14 +136,14 @@ test("a call that is paused is granted nothing, and goes on when it is resumed",
   bidi.call.pause();
   for (let n = 0; n < 6; n++) client.send(client.script.data(1, chunk));
   assert.equal(client.granted(1), 0);
-  assert.equal(bidi.messages.length, 6, "those that were allowed still come");
+  assert.equal(bidi.messages.length, 6, "messages within the existing window still arrive");
   bidi.call.resume();
   server.clock.runImmediates();
   assert.equal(client.granted(1), 60_000);
   client.send(client.script.data(1, chunk));
   assert.equal(bidi.messages.length, 7);
   client.send(client.script.data(1, chunk), client.script.data(1, chunk), client.script.data(1, chunk));
-  assert.equal(client.granted(1), 100_000, "and is granted more as it goes");
+  assert.equal(client.granted(1), 100_000, "the window is replenished again after resuming");
 });
 
 test("a client that sends more than it was allowed is stopped", () => {

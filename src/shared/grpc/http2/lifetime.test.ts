@@ -85,7 +85,7 @@ test("a door that closes lets calls finish, takes those that were on their way, 
   server.clock.runImmediates();
   assert.deepEqual([client.response(1).texts, client.response(3).texts], [["a"], ["b"]]);
   assert.equal(client.responses.get(5), undefined);
-  assert.equal(client.wire.isClosed, false, "the client may read what was said");
+  assert.equal(client.wire.isClosed, false, "the connection lingers so that the client can read the responses");
   client.wire.destroy();
   await closed;
   assert.equal(server.clock.pending, 0);
@@ -129,7 +129,7 @@ test("a door that closes cuts clients that do not go, and those whose calls do n
   assert.equal(server.cancellations, 1);
   assert.equal(server.clock.pending, 0);
   const late = server.connect(null);
-  assert.equal(late.wire.isClosed, true, "nobody is let in any more");
+  assert.equal(late.wire.isClosed, true, "a closed server rejects new connections");
 });
 
 test("a closing server reports the last accepted stream to unresponsive clients, also during the handshake", async () => {

@@ -75,7 +75,7 @@ test("a list of fields that is too long is answered 431, also one that was short
   assert.equal(client.response(3).status, 8);
   assert.match(client.response(3).message, /more than 5000 bytes of metadata/);
   client.send(client.script.call(5, "/t.T/Echo", "z"));
-  assert.deepEqual(client.response(5).texts, ["z"], "the tables are still in step");
+  assert.deepEqual(client.response(5).texts, ["z"], "the HPACK tables are still in sync");
 });
 
 test("a client that opens streams and resets them may do so only so often", () => {
@@ -130,12 +130,12 @@ test("frames that bring nothing on may come only so often", () => {
   for (const [name, bytes] of [
     ["GOAWAY", frame(FrameType.goAway, 0, 0, new Uint8Array(8))],
     ["acknowledgements of SETTINGS", frame(FrameType.settings, 1, 0, EMPTY)],
-    ["answers to PING", frame(FrameType.ping, 1, 0, new Uint8Array(8))],
+    ["acknowledgements of PING", frame(FrameType.ping, 1, 0, new Uint8Array(8))],
     ["PRIORITY", frame(FrameType.priority, 0, 1, new Uint8Array(5))],
     ["unknown frames", frame(99, 0, 0, EMPTY)],
-    ["DATA without data", frame(FrameType.data, 0, 1, EMPTY)],
-    ["DATA for a stream that is gone", frame(FrameType.data, 0, 3, Uint8Array.of(1))],
-    ["RST_STREAM for a stream that is gone", frame(FrameType.resetStream, 0, 3, new Uint8Array(4))],
+    ["empty DATA", frame(FrameType.data, 0, 1, EMPTY)],
+    ["DATA for a closed stream", frame(FrameType.data, 0, 3, Uint8Array.of(1))],
+    ["RST_STREAM for a closed stream", frame(FrameType.resetStream, 0, 3, new Uint8Array(4))],
   ] as const) {
     const server = new TestServer({ idleFrames });
     const client = server.connect();
@@ -184,7 +184,7 @@ test("who asks for acknowledgements and never reads them is cut off", () => {
   client.wire.isStalled = true;
   let n = 0;
   for (; !client.wire.isClosed && n < 1_000; n++) client.send(PING);
-  assert.equal(n, 102, "one went to the system");
+  assert.equal(n, 102, "one acknowledgement was written to the socket");
   assert.equal(server.grpcServer.connections, 0);
 });
 
@@ -201,7 +201,7 @@ test("who asks for more answers than it reads is refused further ones, and in th
     assert.equal(client.response(9).status, null);
     assert.equal(client.response(11).status, 14);
     assert.match(client.response(11).message, /more than 1048576 bytes of responses are queued on this connection/);
-    assert.equal(id, 33, "after five answers and ten refusals");
+    assert.equal(id, 33, "after five responses and ten tolerated rejections");
     assert.equal(server.grpcServer.calls, 0);
   }
 });
@@ -369,7 +369,7 @@ test("pings may come every five seconds, or when something was sent in between; 
   }
   for (let n = 0; n < 20; n++) polite.send(PING, polite.script.call(1 + 2 * n, "/t.T/Echo", ""));
   assert.equal(polite.goAways.length, 0);
-  assert.equal(polite.count(FrameType.ping), 40, "each is answered");
+  assert.equal(polite.count(FrameType.ping), 40, "every PING is acknowledged");
 
   const hasty = server.connect();
   hasty.send(PING, PING, PING);

@@ -27,5 +27,5 @@ test("messages that are out are kept no longer, also while others always wait be
   await new Promise((resolve) => setImmediate(resolve));
   collect();
   const retained = sent.filter((message) => message.deref() !== undefined).length;
-  assert.ok(retained < 20, `${retained} of ${sent.length} messages are kept`);
+  assert.ok(retained < 20, `${retained} of ${sent.length} messages are retained`);
 });

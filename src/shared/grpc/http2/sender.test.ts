@@ -43,9 +43,9 @@ test("a connection's window that opens byte by byte has few streams looked at, h
     sender.pump();
   }
   const windowReads = streams.reduce((sum, stream) => sum + stream.windowReads, 0);
-  assert.ok(windowReads <= 400, `${windowReads} looks for 100 bytes`);
+  assert.ok(windowReads <= 400, `${windowReads} window reads for 100 bytes`);
   sender.increaseWindow(10_000);
   sender.pump();
-  assert.equal(sent.length, streams.length, "all are sent once there is room");
+  assert.equal(sent.length, streams.length, "all streams are sent once the window opens");
   assert.equal(sender.hasWork, false);
 });

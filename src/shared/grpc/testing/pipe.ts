@@ -50,11 +50,11 @@ export class PipeEnd implements Connection {
   }
 
   pause(): void {
-    throw new Error("nothing in this room pauses a connection");
+    throw new Error("pause() is not supported by this test connection");
   }
 
   resume(): void {
-    throw new Error("nothing in this room resumes a connection");
+    throw new Error("resume() is not supported by this test connection");
   }
 
   destroy(reason?: Error): void {

@@ -263,7 +263,7 @@ export class RawClient {
       }
       case FrameType.data: {
         const response = this.#expectOpenResponse(stream);
-        assert.equal(response.headers.length, 1, "data stands between headers and trailers");
+        assert.equal(response.headers.length, 1, "DATA must come between the headers and the trailers");
         for (const window of [0, stream]) {
           const left = this.#windowOf(window) - payload.length;
           assert.ok(left >= 0, `the server overran the window of ${window} by ${-left} bytes`);
@@ -289,8 +289,8 @@ export class RawClient {
 
   #expectOpenResponse(stream: number): RawResponse {
     const response = this.response(stream);
-    assert.equal(response.isEnded, false, `a frame behind the end of stream ${stream}`);
-    assert.equal(response.reset, null, `a frame behind the reset of stream ${stream}`);
+    assert.equal(response.isEnded, false, `received a frame after the end of stream ${stream}`);
+    assert.equal(response.reset, null, `received a frame after the reset of stream ${stream}`);
     return response;
   }
 }

@@ -76,11 +76,11 @@ describe("acknowledged writes", () => {
   });
 
   const invalidCases: Record<string, [(h: HistoryBuilder) => ReferenceHistory | undefined, RegExp]> = {
-    "one that the log does not have": [
+    "an acknowledged write that is missing from the log": [
       (h) => void h.fakeCall(1, put("b", "#2#"), 3, DONE),
       /call #2 .* was acknowledged, but the log has no revision 3/,
     ],
-    "one with another effect": [
+    "an acknowledged write with a different effect in the log": [
       (h) => {
         h.fakeCall(1, put("b", "#2#"), 3, DONE);
         const { changes } = h.reference;
@@ -88,7 +88,7 @@ describe("acknowledged writes", () => {
       },
       /was acknowledged, .* revision 3/,
     ],
-    "one with more than its effect": [
+    "an acknowledged write whose revision contains an extra change": [
       (h) => {
         const call = h.invoke(1, put("b", "#2#"));
         const changes = [
@@ -100,7 +100,7 @@ describe("acknowledged writes", () => {
       },
       /revision 3 has another effect in the log/,
     ],
-    "one that was acknowledged too early": [
+    "a write that was acknowledged before it was committed": [
       (h) => {
         const call = h.invoke(1, put("b", "#2#"));
         h.return(call, { type: "answered", revision: 3, result: DONE });
@@ -109,20 +109,20 @@ describe("acknowledged writes", () => {
       },
       /was acknowledged, before revision 3 was committed/,
     ],
-    "one at a revision from before it was asked for": [
+    "a write whose revision was committed before the call was invoked": [
       (h) => void h.fakeCall(1, put("a", "#1#"), 2, DONE),
       /revision 2 is older than the call/,
     ],
-    "one whose previous version is wrong": [
+    "a put that returns the wrong previous version": [
       (h) => {
         const call = h.invoke(1, put("a", "#2#", { prevKv: true }));
         h.perform(call);
         h.return(call, { type: "answered", revision: 3, result: DONE });
         return undefined;
       },
-      /on the store of revision 2: as the previous version no "a"/,
+      /on the store of revision 2: wrong previous version: got no "a"/,
     ],
-    "a transaction that went the wrong way": [
+    "a transaction that took the wrong branch": [
       (h) => {
         const call = h.invoke(1, txn([compare("a", "version", { version: 7 })], [put("b", "#2#")]));
         const changes = [...h.reference.changes, change(3, h.tick().order, version("b", "#2#", 3))];
@@ -134,13 +134,13 @@ describe("acknowledged writes", () => {
         });
         return { ...h.reference, changes };
       },
-      /it succeeded with these answers/,
+      /it succeeded with these responses/,
     ],
-    "a deletion that found nothing, though there was something": [
+    "a delete that reports no deleted keys although the key existed": [
       (h) => void h.fakeCall(1, remove("a"), 2, { type: "deleteRange", result: { deleted: 0, prevKvs: [] } }),
-      /on the store of revision 2: 0 keys are told to be deleted/,
+      /on the store of revision 2: the response reports 0 deleted keys/,
     ],
-    "the end of a lease taken for a change": [
+    "a delete that claims the revision of a lease revocation": [
       (h) => {
         h.grant(5n, 9);
         h.run(1, put("b", "#2#", { lease: 5n }));
@@ -148,9 +148,9 @@ describe("acknowledged writes", () => {
         h.fakeCall(1, remove("b"), 4, { type: "deleteRange", result: { deleted: 1, prevKvs: [] } });
         return undefined;
       },
-      /revision 4 is the end of lease 5/,
+      /revision 4 is the revocation of lease 5/,
     ],
-    "a refused one that is in the log": [
+    "a rejected write that is in the log": [
       (h) => {
         const call = h.invoke(1, put("b", "#2#"));
         h.perform(call);
@@ -159,7 +159,7 @@ describe("acknowledged writes", () => {
       },
       /call #2 .* was refused, but is in the log at 3/,
     ],
-    "an unknown one that is in the log twice": [
+    "a write with an unknown outcome that is in the log twice": [
       (h) => {
         const call = h.invoke(1, put("b", "#2#"));
         h.perform(call);
@@ -169,7 +169,7 @@ describe("acknowledged writes", () => {
       },
       /call #2 .* is in the log twice, at 3 and at 4/,
     ],
-    "an acknowledged one that is in the log twice": [
+    "an acknowledged write that is in the log twice": [
       (h) => {
         const call = h.invoke(1, put("b", "#2#"));
         h.perform(call);
@@ -179,7 +179,7 @@ describe("acknowledged writes", () => {
       },
       /call #2 .* was acknowledged at 3, but is in the log at 4, too/,
     ],
-    "an unknown deletion that was made twice": [
+    "a delete with an unknown outcome that was applied twice": [
       (h) => {
         const call = h.invoke(1, remove("a"));
         h.perform(call);
@@ -190,7 +190,7 @@ describe("acknowledged writes", () => {
       },
       /revision 5 of the log was made by no call/,
     ],
-    "an unknown one that is in the log before it was asked for": [
+    "a write with an unknown outcome that was committed before it was invoked": [
       (h) => {
         const early = change(3, h.tick().order, version("b", "#2#", 3));
         h.timeOut(h.invoke(1, put("b", "#2#")));
@@ -198,7 +198,7 @@ describe("acknowledged writes", () => {
       },
       /made by no call/,
     ],
-    "a change that nobody asked for": [
+    "a change that no call requested": [
       (h) => ({ ...h.reference, changes: [...h.reference.changes, change(3, h.tick().order, version("b", "?", 3))] }),
       /revision 3 of the log was made by no call/,
     ],

@@ -70,7 +70,7 @@ class WriteChecker {
       this.#report(`${callText(call)} was acknowledged, ${text}`, [call], change);
     if (change === null) return fail(`but the log has no revision ${revision}, only up to ${this.#store.revision}`);
     if (change.revokedLease !== null)
-      return fail(`but revision ${revision} is the end of lease ${change.revokedLease}`);
+      return fail(`but revision ${revision} is the revocation of lease ${change.revokedLease}`);
     if (change.committed.order < call.invoked.order) return fail(`but revision ${revision} is older than the call`);
     if (change.committed.order > call.returned.order) return fail(`before revision ${revision} was committed`);
     const { changes, discrepancy } = executeSuccessful(this.#store.at(revision - 1), call);

@@ -46,7 +46,7 @@ function checkNotCompacted(call: Call, revisions: readonly number[], compactions
       other.returned.order < call.invoked.order,
   );
   if (compaction === undefined) return null;
-  return { text: `was answered, but ${callText(compaction)} had returned before`, calls: [compaction] };
+  return { text: `succeeded, but ${callText(compaction)} had returned before`, calls: [compaction] };
 }
 
 function checkRejectionJustified(
@@ -72,7 +72,7 @@ function checkRejectionJustified(
     );
     return wasRequested || wasCommitted
       ? null
-      : { text: `was refused as compacted, but nobody compacted to more`, calls: [] };
+      : { text: `was refused as compacted, but no compaction went past its revision`, calls: [] };
   }
   if (!message.includes("future") || isSerializable(call.request)) return null;
   const newest = Math.max(...revisions);
@@ -85,7 +85,7 @@ function checkRejectionJustified(
   );
   if (known === undefined) return null;
   return {
-    text: `was refused as being of the future, but ${callText(known)} knew the revision before`,
+    text: `was refused as a future revision, but ${callText(known)} had already seen that revision`,
     calls: [known],
   };
 }

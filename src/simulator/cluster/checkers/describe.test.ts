@@ -7,7 +7,7 @@ import { ALL_KEYS, compare, put, read, remove, txn } from "./testing/requests.ts
 describe("narration", () => {
   it("tells requests", () => {
     const cases: [Parameters<typeof requestText>[0], string][] = [
-      [put("a", "1", { lease: 5n, prevKv: true }), 'put "a"="1" lease 5 tell previous'],
+      [put("a", "1", { lease: 5n, prevKv: true }), 'put "a"="1" lease 5 with prevKv'],
       [put("a", "", { ignoreValue: true, ignoreLease: true }), 'put "a"=(same) same lease'],
       [
         read("a", { ...ALL_KEYS, revision: 4, limit: 2, keysOnly: true }),
@@ -39,9 +39,9 @@ describe("narration", () => {
     h.timeOut(lost);
     assert.deepEqual(callTable([lost, later, first]), [
       "ms                 call",
-      '1 to 3  client 1   #1    put "a"="1"               -> revision 2',
-      '4 to -  client 12  #2    read "a"                  -> under way',
-      '5 to 6  client 3   #3    delete "a" tell previous  -> unknown: timed out',
+      '1 to 3  client 1   #1    put "a"="1"             -> revision 2',
+      '4 to -  client 12  #2    read "a"                -> in flight',
+      '5 to 6  client 3   #3    delete "a" with prevKv  -> unknown: timed out',
     ]);
   });
 

@@ -76,11 +76,11 @@ function opText(op: RequestOp): string {
   switch (op.type) {
     case "put": {
       const { key, value, lease, prevKv, ignoreValue, ignoreLease } = op.request;
-      const flags = [ignoreLease && "same lease", lease !== 0n && `lease ${lease}`, prevKv && "tell previous"];
+      const flags = [ignoreLease && "same lease", lease !== 0n && `lease ${lease}`, prevKv && "with prevKv"];
       return [`put ${quoted(key)}=${ignoreValue ? "(same)" : quoted(value)}`, ...flags].filter(Boolean).join(" ");
     }
     case "deleteRange":
-      return `delete ${rangeText(op.request)}${op.request.prevKv ? " tell previous" : ""}`;
+      return `delete ${rangeText(op.request)}${op.request.prevKv ? " with prevKv" : ""}`;
     case "range": {
       const { revision, limit, serializable, keysOnly, countOnly } = op.request;
       const flags = [
@@ -117,7 +117,7 @@ export function rangeText({ key, rangeEnd }: KeyRange): string {
 }
 
 function outcomeText(outcome: Outcome | null): string {
-  if (outcome === null) return "under way";
+  if (outcome === null) return "in flight";
   switch (outcome.type) {
     case "answered":
       return `revision ${outcome.revision}${resultText(outcome.result)}`;

@@ -93,7 +93,7 @@ export function differenceOfLists(
     texts.push(differenceText(key, expectedKv, actualKv));
     blamed.push({ key, rangeEnd: "" });
   }
-  if (texts.length === 0) return { text: "keys are told twice or in a wrong order", blamed: [range] };
+  if (texts.length === 0) return { text: "keys are returned twice or in the wrong order", blamed: [range] };
   return { text: texts.slice(0, 3).join("; "), blamed };
 }
 
@@ -101,7 +101,7 @@ export function differenceOfLists(
 export function differenceText(key: ByteString, expected: KeyValue | null, actual: KeyValue | null): string {
   const actualText = actual === null ? `no ${quoted(key)}` : kvText(actual);
   const expectedText = expected === null ? `there was no ${quoted(key)}` : `it was ${kvText(expected)}`;
-  return `${actualText} is told, but ${expectedText}`;
+  return `got ${actualText}, but ${expectedText}`;
 }
 
 export function isSame(a: KeyValue, b: KeyValue, keysOnly = false): boolean {

@@ -68,20 +68,20 @@ describe("the execution of an answered call", () => {
 
   it("says what is wrong", () => {
     const cases: [KvRequest, number, ClientResult, RegExp][] = [
-      [read("a"), 5, range([]), /no "a" is told, but it was "a"="1"@2/],
+      [read("a"), 5, range([]), /got no "a", but it was "a"="1"@2/],
       [read("c"), 5, range([version("c", "3", 4)]), /but there was no "c"/],
       [read("a"), 5, range([version("a", "0", 2)]), /it was "a"="1"@2/],
       [read("a", ALL_KEYS), 5, range([b, a]), /wrong order/],
       [read("a", ALL_KEYS), 5, range([a, a, b]), /twice/],
       [read("a", ALL_KEYS), 5, range([a, b], 3), /count is 3, but there were 2/],
       [read("a", { ...ALL_KEYS, limit: 1 }), 5, range([a], 2, false), /"more" is false/],
-      [read("a", { revision: 9 }), 5, range([a]), /must be refused, for it was only 5/],
+      [read("a", { revision: 9 }), 5, range([a]), /must be refused, because the store was at revision 5/],
       [put("a", "9"), 6, { type: "put", result: { prevKv: a } }, /previous version/],
       [put("a", "9", { prevKv: true }), 6, { type: "put", result: { prevKv: null } }, /previous version/],
       [put("x", "", { ignoreValue: true }), 6, { type: "put", result: { prevKv: null } }, /must be refused/],
       [remove("c"), 6, { type: "deleteRange", result: { deleted: 1, prevKvs: [] } }, /there were 0/],
-      [remove("a", { prevKv: true }), 6, { type: "deleteRange", result: { deleted: 1, prevKvs: [] } }, /no "a" is/],
-      [put("a", "9"), 6, range([a]), /answered with the result of a range/],
+      [remove("a", { prevKv: true }), 6, { type: "deleteRange", result: { deleted: 1, prevKvs: [] } }, /got no "a"/],
+      [put("a", "9"), 6, range([a]), /returned the result of a range/],
     ];
     for (const [request, revision, result, text] of cases) assert.match(textOf(request, revision, result), text);
   });
@@ -102,8 +102,8 @@ describe("the execution of an answered call", () => {
     });
     assert.equal(textOf(request, 6, txnResult(true, responses([6, 6]))), "right");
     assert.match(textOf(request, 6, txnResult(true, responses([5, 6]))), /has revision 5 in its header, but it was 6/);
-    assert.match(textOf(request, 5, txnResult(false, [])), /it failed with these answers.*version\("a"\) = 1/);
-    assert.match(textOf(request, 6, txnResult(true, responses([6, 6]).slice(1))), /it succeeded with these answers/);
+    assert.match(textOf(request, 5, txnResult(false, [])), /it failed with these responses.*version\("a"\) = 1/);
+    assert.match(textOf(request, 6, txnResult(true, responses([6, 6]).slice(1))), /it succeeded with these responses/);
   });
 
   it("takes from the answer what the view does not cover", () => {
@@ -115,14 +115,14 @@ describe("the execution of an answered call", () => {
       covers: ({ key, rangeEnd }) => key !== "b" && rangeEnd === "",
     };
     assert.equal(textOf(read("a", ALL_KEYS), 5, range([a, b]), partial), "right");
-    assert.match(textOf(read("a", ALL_KEYS), 5, range([b]), partial), /no "a" is told/);
+    assert.match(textOf(read("a", ALL_KEYS), 5, range([b]), partial), /got no "a"/);
     assert.equal(
       textOf(remove("a", ALL_KEYS), 6, { type: "deleteRange", result: { deleted: 7, prevKvs: [] } }, partial),
       "right",
     );
     assert.match(
       textOf(remove("a", ALL_KEYS), 6, { type: "deleteRange", result: { deleted: 0, prevKvs: [] } }, partial),
-      /0 keys/,
+      /0 deleted keys/,
     );
     const conditionalPut = txn([compare("b", "version", { version: 9 })], [put("a", "9")]);
     const done: ClientResult = {

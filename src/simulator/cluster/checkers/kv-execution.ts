@@ -54,7 +54,7 @@ type PlannedOp = Exclude<RequestOp, { type: "txn" }> | { readonly type: "txn"; r
 export function executeSuccessful(view: StoreView, { request, outcome }: SuccessfulKvCall): Execution {
   const { revision, result } = outcome;
   if (request.type !== result.type) {
-    const text = `a ${request.type} was answered with the result of a ${result.type}`;
+    const text = `a ${request.type} returned the result of a ${result.type}`;
     return { changes: [], discrepancy: { text, blamed: [] } };
   }
   const execution = new Executor(view, revision, hasChanged(result) ? revision - 1 : revision);
@@ -105,7 +105,7 @@ function matchesResult(plan: Plan, { succeeded, responses }: TxnResult): boolean
 
 function wrongBranch(txn: TxnRequest, { succeeded }: TxnResult): Discrepancy {
   const compares = comparesOf(txn);
-  const text = `it ${succeeded ? "succeeded" : "failed"} with these answers, which does not follow from ${
+  const text = `it ${succeeded ? "succeeded" : "failed"} with these responses, which does not follow from ${
     compares.map(compareText).join(", ") || "having no comparison"
   }`;
   return { text, blamed: compares };
@@ -163,7 +163,7 @@ class Executor implements Execution {
 
   #range(request: RangeRequest, actual: Extract<ResponseOp, { type: "range" }>["result"] | null): void {
     if (request.revision > this.#revisionBefore) {
-      const text = `a range at revision ${request.revision} must be refused, for it was only ${this.#revisionBefore}`;
+      const text = `a range at revision ${request.revision} must be refused, because the store was at revision ${this.#revisionBefore}`;
       this.#report({ text, blamed: [] });
     }
     if (actual === null) return;
@@ -184,7 +184,7 @@ class Executor implements Execution {
     const range = { key, rangeEnd: "" };
     // Asked of the store as it was before the whole transaction.
     if ((request.ignoreValue || request.ignoreLease) && this.#view.liveKvs(range, null).length === 0) {
-      const text = `a put that keeps what ${quoted(key)} has must be refused, for there was no such key`;
+      const text = `a put that keeps the value or lease of ${quoted(key)} must be refused, because the key did not exist`;
       this.#report({ text, blamed: [range] });
       return;
     }
@@ -192,7 +192,7 @@ class Executor implements Execution {
     const actualPrevKv = actual?.prevKv ?? null;
     const expectedPrevKv = request.prevKv ? previous : null;
     if (actual !== null && !isSameOrNone(actualPrevKv, expectedPrevKv)) {
-      const text = `as the previous version ${differenceText(key, expectedPrevKv, actualPrevKv)}`;
+      const text = `wrong previous version: ${differenceText(key, expectedPrevKv, actualPrevKv)}`;
       this.#report({ text, blamed: [range] });
     }
     this.#change(key, {
@@ -215,7 +215,7 @@ class Executor implements Execution {
     const isCovered = this.#view.covers(request);
     if (actual.deleted === deletedKvs.length || (!isCovered && actual.deleted > deletedKvs.length)) return;
     const keys = deletedKvs.map(({ key }) => quoted(key)).join(", ");
-    const text = `${actual.deleted} keys are told to be deleted, but there were ${deletedKvs.length}${keys && `: ${keys}`}`;
+    const text = `the response reports ${actual.deleted} deleted keys, but there were ${deletedKvs.length}${keys && `: ${keys}`}`;
     this.#report({ text, blamed: [request] });
   }
 

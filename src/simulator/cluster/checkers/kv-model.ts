@@ -217,7 +217,7 @@ export class KvModel implements Model<KvState, KvCall> {
     for (const changes of possibleEffects(this.#view(state), call.request, revision)) {
       if (changes.length === 0) continue;
       if (!seen.every(({ key }) => changes.some((change) => change.key === key))) {
-        reason = `revision ${revision} was seen to be another change`;
+        reason = `revision ${revision} was observed to contain a different change`;
         continue;
       }
       const written = this.#write(state.newest, changes, revision, call.id);
@@ -247,7 +247,7 @@ export class KvModel implements Model<KvState, KvCall> {
     for (const at of this.#profiles.of(call).keyIndexes) {
       const fact = this.facts.next(at, newest[at]?.revision ?? 0);
       if (fact === null || fact.revision > upTo) continue;
-      return refuse(1n << BigInt(at), `${factText(fact)}, but nothing in this order has written it`, fact.witness);
+      return refuse(1n << BigInt(at), `${factText(fact)}, but no call in this order has written it`, fact.witness);
     }
     return null;
   }

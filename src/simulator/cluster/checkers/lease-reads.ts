@@ -43,7 +43,7 @@ export function checkLeaseReads(
     if (isSerializable(call.request)) continue;
     const earlier = absences.get(key)?.find((other) => wasAbsentBefore(other.call, call, kv));
     if (earlier === undefined) continue;
-    const sentence = `${callText(call)} saw ${kvText(kv)} after ${callText(earlier.call)} had seen ${quoted(key)} gone`;
+    const sentence = `${callText(call)} saw ${kvText(kv)} after ${callText(earlier.call)} had seen ${quoted(key)} missing`;
     return violation(property, sentence, callTable([earlier.call, call]));
   }
   return null;
@@ -73,9 +73,9 @@ function checkReadAfterRevocation(
   if (term === null) return `lease ${kv.lease} had not been granted when it was put`;
   const { revoked, revokedRevision } = term;
   if (revoked === null || revokedRevision === null) return null;
-  if (call.outcome.revision >= revokedRevision) return `lease ${kv.lease} ended at revision ${revokedRevision}`;
+  if (call.outcome.revision >= revokedRevision) return `lease ${kv.lease} was revoked at revision ${revokedRevision}`;
   if (revoked.order > call.invoked.order || isSerializable(call.request)) return null;
-  return `the end of lease ${kv.lease} had been committed before, at ${revoked.at} ms`;
+  return `the revocation of lease ${kv.lease} had been committed before, at ${revoked.at} ms`;
 }
 
 /** Whether one call saw a key gone, in a state after the version that the other saw, and before that was asked for. */

@@ -40,60 +40,60 @@ describe("lease safety", () => {
   });
 
   const validCases: Record<string, (h: HistoryBuilder) => void> = {
-    "an expiry when its time is over": (h) => {
+    "expiry after the TTL has elapsed": (h) => {
       h.at += 1_000 * TTL;
       h.endLease(7n);
       h.run(2, read("x", ALL_KEYS));
       h.run(2, { type: "leaseKeepAlive", id: 7n });
     },
-    "an expiry by a clock that runs fast, within the drift": (h) => {
+    "early expiry within the clock drift": (h) => {
       h.at += 990 * TTL;
       h.endLease(7n);
     },
-    "an expiry long after its time": (h) => {
+    "expiry long after the TTL has elapsed": (h) => {
       h.at += 50_000 * TTL;
       h.endLease(7n);
     },
-    "a renewal, and an expiry after it": (h) => {
+    "expiry one TTL after a renewal": (h) => {
       h.at += 5_000;
       h.run(1, { type: "leaseKeepAlive", id: 7n });
       h.at += 1_000 * TTL;
       h.endLease(7n);
     },
-    "a renewal without an answer, which promises nothing": (h) => {
+    "expiry at the original deadline after a renewal with an unknown outcome": (h) => {
       h.at += 9_000;
       h.timeOut(h.invoke(1, { type: "leaseKeepAlive", id: 7n }));
       h.at += 1_000;
       h.endLease(7n);
     },
-    "a revocation at once": (h) => {
+    "a revocation before the TTL has elapsed": (h) => {
       h.run(1, { type: "leaseRevoke", id: 7n });
       h.run(2, read("x", ALL_KEYS));
     },
-    "a revocation without an answer": (h) => {
+    "a revocation with an unknown outcome": (h) => {
       h.timeOut(h.invoke(1, { type: "leaseRevoke", id: 7n }));
       h.endLease(7n);
     },
-    "another life of the lease and its keys": (h) => {
+    "granting a revoked lease ID again and recreating its key": (h) => {
       h.run(1, { type: "leaseRevoke", id: 7n });
       h.run(1, { type: "leaseGrant", id: 7n, ttl: TTL });
       h.run(1, put("x", "again", { lease: 7n }));
       h.run(2, read("x"));
     },
-    "a key that was put on no lease in time": (h) => {
+    "a key that survives because it was detached before the revocation": (h) => {
       h.run(1, put("x", "free"));
       h.run(1, { type: "leaseRevoke", id: 7n });
       h.run(2, read("x", ALL_KEYS));
     },
-    "a stale serializable read of a key that is gone": (h) => {
+    "a stale serializable read of a deleted key": (h) => {
       h.run(1, { type: "leaseRevoke", id: 7n });
       h.fakeCall(2, read("x", { serializable: true }), 4, rangeOf(X));
     },
-    "a read of a past in which it lived": (h) => {
+    "a read of a deleted key at a revision before the revocation": (h) => {
       h.run(1, { type: "leaseRevoke", id: 7n });
       h.run(2, read("x", { revision: 2 }));
     },
-    "a lease without keys that ends": (h) => {
+    "revoking a lease that has no keys": (h) => {
       h.run(1, { type: "leaseGrant", id: 8n, ttl: TTL });
       h.run(1, { type: "leaseRevoke", id: 8n });
     },
@@ -107,7 +107,7 @@ describe("lease safety", () => {
   }
 
   const invalidCases: Record<string, [(h: HistoryBuilder) => ReferenceHistory | undefined, RegExp]> = {
-    "an expiry before its time": [
+    "expiry before the TTL has elapsed": [
       (h) => {
         h.at = 9_000;
         h.endLease(7n);
@@ -115,7 +115,7 @@ describe("lease safety", () => {
       },
       /lease 7 of 10 s, granted at 2 ms, must live until 9902 ms, but ended at 9001/,
     ],
-    "an expiry after a renewal, before its time": [
+    "expiry less than one TTL after a renewal": [
       (h) => {
         h.at = 8_000;
         h.run(1, { type: "leaseKeepAlive", id: 7n });
@@ -125,7 +125,7 @@ describe("lease safety", () => {
       },
       /renewed by call #5 .* at 8001 ms, must live until 17901 ms, but ended at 12001/,
     ],
-    "an expiry taken for a revocation that was refused": [
+    "early expiry after a rejected revocation": [
       (h) => {
         h.return(h.invoke(1, { type: "leaseRevoke", id: 7n }), { type: "refused", code: 14, message: "no leader" });
         h.endLease(7n);
@@ -133,7 +133,7 @@ describe("lease safety", () => {
       },
       /must live until/,
     ],
-    "an expiry taken for a revocation of another lease": [
+    "early expiry after the revocation of a different lease": [
       (h) => {
         h.run(1, { type: "leaseGrant", id: 8n, ttl: TTL });
         h.run(1, { type: "leaseRevoke", id: 8n });
@@ -142,7 +142,7 @@ describe("lease safety", () => {
       },
       /lease 7 of 10 s, granted at 2 ms, must live until/,
     ],
-    "a renewal of a lease that had ended": [
+    "a successful renewal of a revoked lease": [
       (h) => {
         h.run(1, { type: "leaseRevoke", id: 7n });
         h.fakeCall(2, { type: "leaseKeepAlive", id: 7n }, 5, RENEWED);
@@ -150,7 +150,7 @@ describe("lease safety", () => {
       },
       /call #6 .* was acknowledged, but the lease had ended before/,
     ],
-    "a lease declared dead that lives": [
+    "a renewal that reports a live lease as expired": [
       (h) => void h.fakeCall(2, { type: "leaseKeepAlive", id: 7n }, 4, { type: "leaseKeepAlive", ttl: 0 }),
       /the lease was alive all the time/,
     ],
@@ -158,7 +158,7 @@ describe("lease safety", () => {
       (h) => void h.fakeCall(2, { type: "leaseGrant", id: 9n, ttl: 5 }, 4, { type: "leaseGrant", ttl: 5 }),
       /no such lease was granted then/,
     ],
-    "a grant for another time": [
+    "a grant that returns a different TTL than the log has": [
       (h) => {
         const call = h.invoke(2, { type: "leaseGrant", id: 9n, ttl: 5 });
         h.perform(call);
@@ -169,9 +169,9 @@ describe("lease safety", () => {
     ],
     "a revocation that is not in the log": [
       (h) => void h.fakeCall(2, { type: "leaseRevoke", id: 7n }, 5, { type: "leaseRevoke" }),
-      /the lease had not ended by then/,
+      /the lease had not been revoked by then/,
     ],
-    "a key that its lease leaves behind": [
+    "a revocation that does not delete an attached key": [
       (h) => {
         h.run(1, { type: "leaseRevoke", id: 7n });
         const changes = h.changes.map((change) =>
@@ -179,9 +179,9 @@ describe("lease safety", () => {
         );
         return { ...h.reference, changes };
       },
-      /lease 7 ended at revision 5, but left "x" behind/,
+      /lease 7 was revoked at revision 5, but "x" was not deleted/,
     ],
-    "keys that go one by one": [
+    "a revocation that deletes its keys in separate revisions": [
       (h) => {
         h.run(1, { type: "leaseRevoke", id: 7n });
         const last = h.changes.at(-1);
@@ -190,9 +190,9 @@ describe("lease safety", () => {
         const changes = [...h.changes.slice(0, -1), { ...last, events: [x] }, { ...last, revision: 6, events: [y] }];
         return { ...h.reference, changes };
       },
-      /lease 7 ended at revision 5, but left "y" behind/,
+      /lease 7 was revoked at revision 5, but "y" was not deleted/,
     ],
-    "a key taken along that was not on it": [
+    "a revocation that deletes a key that was not attached": [
       (h) => {
         h.run(1, { type: "leaseRevoke", id: 7n });
         const last = h.changes.at(-1);
@@ -201,9 +201,9 @@ describe("lease safety", () => {
         const more = { ...x, kv: { ...x.kv, key: "z" } };
         return { ...h.reference, changes: [...h.changes.slice(0, -1), { ...last, events: [...last.events, more] }] };
       },
-      /changed "z", not on it/,
+      /changed "z", which was not attached to it/,
     ],
-    "the end of a lease that did not end": [
+    "a revision attributed to the revocation of a lease that was never revoked": [
       (h) => {
         h.run(1, { type: "leaseRevoke", id: 7n });
         return {
@@ -211,50 +211,50 @@ describe("lease safety", () => {
           leases: h.leases.map((lease) => ({ ...lease, revoked: null, revokedRevision: null })),
         };
       },
-      /is the end of lease 7, which did not end then/,
+      /is marked as revoking lease 7, which was not revoked then/,
     ],
-    "a lease that ends without its keys": [
+    "a revocation that deletes none of the attached keys": [
       (h) => {
         const revoked = h.tick();
         return { ...h.reference, leases: h.leases.map((lease) => ({ ...lease, revoked, revokedRevision: 4 })) };
       },
-      /lease 7 ended at revision 4, but "x", "y" still hung on it/,
+      /lease 7 was revoked at revision 4, but still had "x", "y" attached/,
     ],
-    "a key on a lease that had ended": [
+    "attaching a key to a revoked lease": [
       (h) => {
         h.run(1, { type: "leaseRevoke", id: 7n });
         h.run(1, put("w", "4", { lease: 7n }));
         return undefined;
       },
-      /"w" was put on lease 7 at 6, but the lease ended before, at 5/,
+      /"w" was attached to lease 7 at 6, but the lease was revoked before, at 5/,
     ],
-    "a key on a lease that there was not": [
+    "attaching a key to a lease that was never granted": [
       (h) => void h.run(1, put("w", "4", { lease: 8n })),
-      /"w" was put on lease 8 at 5, before the lease was granted/,
+      /"w" was attached to lease 8 at 5, before the lease was granted/,
     ],
-    "a key seen after its lease's end was committed": [
+    "a read that returns a key after the revocation of its lease was committed": [
       (h) => {
         h.run(1, { type: "leaseRevoke", id: 7n });
         h.fakeCall(2, read("x"), 4, rangeOf(X));
         return undefined;
       },
-      /call #6 .* saw "x"="1"@2 .*, but the end of lease 7 had been committed before/,
+      /call #6 .* saw "x"="1"@2 .*, but the revocation of lease 7 had been committed before/,
     ],
-    "a key seen at a revision after its lease's end": [
+    "a serializable read that returns a key at the revision that revoked its lease": [
       (h) => {
         h.run(1, { type: "leaseRevoke", id: 7n });
         h.fakeCall(2, read("x", { serializable: true }), 5, rangeOf(X));
         return undefined;
       },
-      /lease 7 ended at revision 5/,
+      /lease 7 was revoked at revision 5/,
     ],
-    "a key seen again after it was seen gone": [
+    "a read that returns a key after an earlier read found it missing": [
       (h) => {
         h.fakeCall(2, read("x", ALL_KEYS), 4, rangeOf(version("z", "3", 4)));
         h.fakeCall(3, read("x"), 4, rangeOf(X));
         return undefined;
       },
-      /call #6 .* saw "x"="1"@2 .* after call #5 .* had seen "x" gone/,
+      /call #6 .* saw "x"="1"@2 .* after call #5 .* had seen "x" missing/,
     ],
   };
   for (const [name, [make, message]] of Object.entries(invalidCases)) {

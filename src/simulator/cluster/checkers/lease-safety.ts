@@ -42,14 +42,20 @@ function checkAttachedKeys(reference: ReferenceHistory, terms: LeaseTerms): Viol
     const { revision, events, revokedLease } = change;
     const { left, taken } = attachments.wronglyDeleted(change);
     if (left.length > 0) {
-      return violation(NAME, `lease ${revokedLease} ended at revision ${revision}, but left ${quoteKeys(left)} behind`);
+      return violation(
+        NAME,
+        `lease ${revokedLease} was revoked at revision ${revision}, but ${quoteKeys(left)} was not deleted`,
+      );
     }
     if (taken.length > 0) {
-      const sentence = `lease ${revokedLease} ended at revision ${revision} and changed ${quoteKeys(taken)}, not on it`;
+      const sentence = `revoking lease ${revokedLease} at revision ${revision} changed ${quoteKeys(taken)}, which was not attached to it`;
       return violation(NAME, sentence);
     }
     if (revokedLease !== null && terms.endedAt(revokedLease, revision) === null) {
-      return violation(NAME, `revision ${revision} is the end of lease ${revokedLease}, which did not end then`);
+      return violation(
+        NAME,
+        `revision ${revision} is marked as revoking lease ${revokedLease}, which was not revoked then`,
+      );
     }
     for (const event of events) {
       attachments.apply(event);
@@ -57,17 +63,23 @@ function checkAttachedKeys(reference: ReferenceHistory, terms: LeaseTerms): Viol
       if (event.type === "delete" || lease === 0n) continue;
       const term = terms.at(lease, change.committed);
       if (term === null) {
-        return violation(NAME, `${quoted(key)} was put on lease ${lease} at ${revision}, before the lease was granted`);
+        return violation(
+          NAME,
+          `${quoted(key)} was attached to lease ${lease} at ${revision}, before the lease was granted`,
+        );
       }
       if (term.revokedRevision !== null && term.revokedRevision < revision) {
-        const sentence = `${quoted(key)} was put on lease ${lease} at ${revision}, but the lease ended before`;
+        const sentence = `${quoted(key)} was attached to lease ${lease} at ${revision}, but the lease was revoked before`;
         return violation(NAME, `${sentence}, at ${term.revokedRevision}`);
       }
     }
     for (const id of revocations.get(revision) ?? []) {
       const left = attachments.keysOn(id);
       if (left.length > 0) {
-        return violation(NAME, `lease ${id} ended at revision ${revision}, but ${quoteKeys(left)} still hung on it`);
+        return violation(
+          NAME,
+          `lease ${id} was revoked at revision ${revision}, but still had ${quoteKeys(left)} attached`,
+        );
       }
     }
   }
@@ -94,7 +106,7 @@ function checkResponse({ request, outcome, invoked, returned }: SuccessfulCall, 
   }
   if (request.type === "leaseRevoke" && result.type === "leaseRevoke") {
     const term = terms.of(request.id).find(({ revoked }) => revoked !== null && revoked.order < returned.order);
-    return term === undefined ? "the lease had not ended by then" : null;
+    return term === undefined ? "the lease had not been revoked by then" : null;
   }
   if (request.type === "leaseKeepAlive" && result.type === "leaseKeepAlive") {
     const alive = terms.of(request.id).filter(({ granted }) => granted.order < returned.order);
@@ -104,7 +116,9 @@ function checkResponse({ request, outcome, invoked, returned }: SuccessfulCall, 
       );
       return aliveThroughout === undefined ? null : "the lease was alive all the time";
     }
-    return alive.some((term) => !endedBefore(term, invoked.order)) ? null : "the lease had ended before it was asked";
+    return alive.some((term) => !endedBefore(term, invoked.order))
+      ? null
+      : "the lease had ended before the call was invoked";
   }
   return null;
 }

@@ -138,9 +138,9 @@ describe("linearizability: histories that are not", () => {
   const cases: Record<string, [(h: HistoryBuilder) => void, RegExp]> = {
     "a stale read": [
       (h) => h.fakeCall(2, read("a"), 4, range([version("a", "1", 2)])),
-      /"a"="1"@2 .* is told, but it was "a"="3"@4/,
+      /got "a"="1"@2 .*, but it was "a"="3"@4/,
     ],
-    "a stale read that admits it": [
+    "a stale read whose header has the stale revision": [
       (h) => h.fakeCall(2, read("a"), 3, range([version("a", "1", 2)])),
       /had returned before it was invoked/,
     ],
@@ -152,22 +152,22 @@ describe("linearizability: histories that are not", () => {
       (h) => h.fakeCall(2, put("c", "4"), 3, PUT_DONE),
       /is that of call #2|returned before/,
     ],
-    "a revision given twice": [
+    "two writes with the same revision": [
       (h) => {
         const [one, two] = [h.invoke(1, put("c", "4")), h.invoke(2, put("d", "5"))];
         for (const call of [one, two]) h.return(call, { type: "answered", revision: 5, result: PUT_DONE });
       },
       /revision 5 is that of call #4/,
     ],
-    "a lost write": [(h) => h.fakeCall(2, read("b"), 4, range([])), /no "b" is told, but it was "b"="2"@3/],
-    "a write that was refused": [
+    "a lost write": [(h) => h.fakeCall(2, read("b"), 4, range([])), /got no "b", but it was "b"="2"@3/],
+    "a read that returns a rejected write": [
       (h) => {
         h.return(h.invoke(2, put("c", "4")), { type: "refused", code: 8, message: "no space" });
         h.fakeCall(1, read("c"), 5, range([version("c", "4", 5)]));
       },
-      /nothing in this order has written it/,
+      /no call in this order has written it/,
     ],
-    "an unknown write seen twice at different revisions": [
+    "a write with an unknown outcome that is observed at two revisions": [
       (h) => {
         h.timeOut(h.invoke(2, put("c", "4")));
         h.fakeCall(1, read("c"), 5, range([version("c", "4", 5)]));
@@ -175,22 +175,22 @@ describe("linearizability: histories that are not", () => {
       },
       /#\d+ saw "c"="4"@6/,
     ],
-    "an unknown write that was seen and then not": [
+    "a write with an unknown outcome that one read observes and a later read does not": [
       (h) => {
         h.timeOut(h.invoke(2, put("c", "4")));
         h.fakeCall(1, read("c"), 5, range([version("c", "4", 5)]));
         h.fakeCall(3, read("c"), 5, range([]));
       },
-      /no "c" is told/,
+      /got no "c"/,
     ],
-    "an unknown write seen before it was asked for": [
+    "a write with an unknown outcome that is observed before it was invoked": [
       (h) => {
         h.fakeCall(1, read("c"), 5, range([version("c", "4", 5)]));
         h.timeOut(h.invoke(2, put("c", "4")));
       },
-      /nothing in this order has written it/,
+      /no call in this order has written it/,
     ],
-    "two unknown deletions where only one revision is free": [
+    "two deletes with unknown outcomes that are both observed when only one revision is free": [
       (h) => {
         h.timeOut(h.invoke(2, remove("a")));
         h.timeOut(h.invoke(3, remove("b")));
@@ -198,15 +198,15 @@ describe("linearizability: histories that are not", () => {
       },
       /fits into no order/,
     ],
-    "a transaction that went the wrong way": [
+    "a transaction that took the wrong branch": [
       (h) =>
         h.fakeCall(2, txn([compare("a", "version", { version: 2 })], [], [put("a", "9")]), 5, {
           type: "txn",
           result: { succeeded: false, responses: [{ type: "put", revision: 5, result: { prevKv: null } }] },
         }),
-      /it failed with these answers/,
+      /it failed with these responses/,
     ],
-    "a transaction that shows half of another": [
+    "a read that observes only half of a transaction": [
       (h) => {
         h.fakeCall(1, txn([], [put("x", "1"), put("y", "1")]), 5, {
           type: "txn",
@@ -220,40 +220,43 @@ describe("linearizability: histories that are not", () => {
         });
         h.fakeCall(2, read("x", { rangeEnd: "z" }), 5, range([version("x", "1", 5)]));
       },
-      /no "y" is told/,
+      /got no "y"/,
     ],
-    "a read of the past that differs from it": [
+    "a read at a past revision that returns a later value": [
       (h) =>
         h.fakeCall(2, read("a", { revision: 3 }), 4, range([version("a", "3", 4, { createRevision: 2, version: 2 })])),
       /it was "a"="1"@2/,
     ],
-    "a read of the future": [(h) => h.fakeCall(2, read("a", { revision: 9 }), 4, range([])), /must be refused/],
-    "a read of what a compaction had taken": [
+    "a successful read at a future revision": [
+      (h) => h.fakeCall(2, read("a", { revision: 9 }), 4, range([])),
+      /must be refused/,
+    ],
+    "a successful read at a compacted revision": [
       (h) => {
         h.run(1, { type: "compact", revision: 3 });
         h.run(2, read("a", { revision: 2 }));
       },
-      /was answered, but call #4 .*compact 3.* had returned before/,
+      /succeeded, but call #4 .*compact 3.* had returned before/,
     ],
-    "a read refused without a compaction": [
+    "a read rejected as compacted when there was no compaction": [
       (h) =>
         h.return(h.invoke(2, read("a", { revision: 2 })), {
           type: "refused",
           code: 11,
           message: "etcdserver: mvcc: required revision has been compacted",
         }),
-      /nobody compacted/,
+      /no compaction went past/,
     ],
-    "a read refused as one of the future": [
+    "a read of an existing revision that is rejected as a future revision": [
       (h) =>
         h.return(h.invoke(2, read("a", { revision: 4 })), {
           type: "refused",
           code: 11,
           message: "etcdserver: mvcc: required revision is a future revision",
         }),
-      /refused as being of the future, but call #3/,
+      /refused as a future revision, but call #3/,
     ],
-    "answers that contradict each other": [
+    "responses that contradict each other": [
       (h) => {
         h.timeOut(h.invoke(2, txn([], [put("c", "4")])));
         h.timeOut(h.invoke(3, txn([], [put("c", "5")])));
@@ -284,7 +287,7 @@ describe("linearizability: histories that are not", () => {
     h.return(h.invoke(2, read("a", { revision: 2 })), refusal);
     assert.equal(check(h), "fine");
     h.return(h.invoke(2, read("a", { revision: 3 })), refusal);
-    assert.match(check(h), /nobody compacted/);
+    assert.match(check(h), /no compaction went past/);
   });
 
   it("tells the calls around it and why no order will do", () => {
@@ -294,14 +297,14 @@ describe("linearizability: histories that are not", () => {
     h.fakeCall(4, read("a"), 54, range([version("a", "1", 2)]));
     const lines = check(h).split("\n");
     assert.ok(lines.length <= 31, `${lines.length} lines`);
-    assert.match(lines[0] ?? "", /^call #55 \(client 4: read "a"\) has an answer that fits into no order/);
+    assert.match(lines[0] ?? "", /^call #55 \(client 4: read "a"\) has a response that fits into no order/);
     const shown = lines.filter((line) => / client /.test(line) && / -> /.test(line));
     assert.deepEqual(
       shown.map((line) => /#\d+/.exec(line)?.[0]),
       ["#1", "#3", "#54", "#55"],
     );
     assert.equal(new Set(shown.map((line) => line.indexOf("->"))).size, 1, "not aligned");
-    assert.match(lines.at(-2) ?? "", /#55: "a"="1"@2 .* is told, but it was "a"="3"@4/);
+    assert.match(lines.at(-2) ?? "", /#55: got "a"="1"@2 .*, but it was "a"="3"@4/);
     assert.match(lines.at(-1) ?? "", /#54: there is no free revision for it/);
   });
 });
@@ -334,10 +337,10 @@ describe("linearizability, by chance", () => {
         if (mutated === null) continue;
         found += 1;
         const violation = linearizability.check(mutated.history, mutated.reference);
-        assert.notEqual(violation, null, `${name} was not seen in seed ${seed}`);
+        assert.notEqual(violation, null, `${name} was not detected with seed ${seed}`);
         assert.ok((violation?.message.split("\n").length ?? 0) <= 31);
       }
-      assert.ok(found >= 8, `${name} was tried ${found} times only`);
+      assert.ok(found >= 8, `${name} was tried only ${found} times`);
     }
   });
 

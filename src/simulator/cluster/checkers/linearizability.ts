@@ -120,11 +120,11 @@ function counterExample(
     const ids = [...inserted, call].map(({ id }) => `#${id}`);
     return `${ids.join(", ")}: ${reason}`;
   });
-  const more = attempts.length > MAX_ORDERS ? [`and ${attempts.length - MAX_ORDERS} orders more`] : [];
-  const sentence = `${callText(culprit.call)} has an answer that ${conclusion}: ${culprit.reason}`;
+  const more = attempts.length > MAX_ORDERS ? [`and ${attempts.length - MAX_ORDERS} more orders`] : [];
+  const sentence = `${callText(culprit.call)} has a response that ${conclusion}: ${culprit.reason}`;
   return violation(NAME, sentence, [
     ...callTable(shown),
-    `What could come after the ${order.length} calls before it, and why it can't:`,
+    `Orders tried after the first ${order.length} calls, and why each fails:`,
     ...orders,
     ...more,
   ]);

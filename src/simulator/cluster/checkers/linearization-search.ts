@@ -219,7 +219,7 @@ class Search<State, Call> {
     const first = this.#byRank[this.#firstRanked];
     if (candidates.length > 0 || first === undefined) return;
     const witness = this.#required.find(({ isTaken, returned }) => !isTaken && returned === frontier)?.call ?? null;
-    const reason = "a call that must come after it, by its answer, had returned before it was invoked";
+    const reason = "a call that must follow it, according to the responses, had returned before it was invoked";
     this.#recordAttempt({ inserted: this.#inserted(), call: first.call, reason, conflict: 0n, witness });
   }
 

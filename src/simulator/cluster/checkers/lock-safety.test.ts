@@ -78,7 +78,7 @@ describe("lock safety", () => {
   });
 
   const invalidCases: Record<string, [(h: HistoryBuilder) => void, RegExp]> = {
-    "a lock granted twice": [
+    "granting a lock that is still held": [
       (h) => {
         const first = fenceOf(h.run(1, acquire(1)));
         const events = h.changes.at(-1)?.events ?? [];
@@ -95,21 +95,21 @@ describe("lock safety", () => {
       },
       /lock "lock" was granted to call #4 .* and to call #6 .*, with fences 2 and 3, but was not free in between/,
     ],
-    "a fence given twice": [
+    "two grants with the same fencing token": [
       (h) => {
         const first = h.run(1, acquire(1));
         pretendGrant(h, 2, fenceOf(first));
       },
       /was granted to call #4 .* and to call #5 .* with fence 2/,
     ],
-    "a grant that the log does not know": [
+    "a grant that is not in the log": [
       (h) => {
         h.run(3, put("other", "x"));
         pretendGrant(h, 2, 2);
       },
-      /was granted lock "lock" with fence 2, but the log has no creation of it there/,
+      /was granted lock "lock" with fence 2, but the log does not create its key at that revision/,
     ],
-    "a fence that falls": [
+    "a later grant with a lower fencing token": [
       (h) => {
         const call = h.invoke(1, acquire(1));
         h.perform(call);
@@ -123,7 +123,7 @@ describe("lock safety", () => {
       },
       /the fence of lock "lock" fell from 4 to 2/,
     ],
-    "a write of an older holder after one of a newer": [
+    "accepting a write from an older holder after a write from a newer one": [
       (h) => {
         const first = fenceOf(h.run(1, acquire(1)));
         h.endLease(1n);
@@ -133,11 +133,11 @@ describe("lock safety", () => {
       },
       /the resource of lock "lock" accepted a write of client 1 with fence 2 after one with fence 4/,
     ],
-    "a resource that refuses the newest holder": [
+    "rejecting a write from the newest holder": [
       (h) => h.writeGuarded("lock", 1, fenceOf(h.run(1, acquire(1))), false),
       /refused a write of client 1 with fence 2, though it had seen none greater than 0/,
     ],
-    "two clients with one fence": [
+    "two clients writing with the same fencing token": [
       (h) => {
         const fence = fenceOf(h.run(1, acquire(1)));
         h.writeGuarded("lock", 1, fence, true);
@@ -145,7 +145,7 @@ describe("lock safety", () => {
       },
       /a write of client 2 with fence 2, which is the fence of client 1/,
     ],
-    "a fence that is no creation of the key": [
+    "a fencing token that is not a create revision of the lock key": [
       (h) => {
         h.run(1, acquire(1));
         h.run(1, put("lock", "again", { lease: 1n }));

@@ -73,7 +73,7 @@ function checkLock(lock: ByteString, grants: readonly Grant[], reference: Refere
     );
     if (created !== true) {
       const sentence = `${callText(call)} was granted lock ${quoted(lock)} with fence ${fence}`;
-      return violation(NAME, `${sentence}, but the log has no creation of it there`, callTable([call]));
+      return violation(NAME, `${sentence}, but the log does not create its key at that revision`, callTable([call]));
     }
     const before = byFence[at - 1];
     if (before === undefined) continue;

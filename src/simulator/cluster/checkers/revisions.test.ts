@@ -41,12 +41,12 @@ describe("revisions", () => {
   });
 
   const later: [string, ClientRequest, number, ClientResult][] = [
-    ["a change with the same one", put("b", "2"), 5, PUT_DONE],
-    ["a change with a smaller one", put("b", "2"), 4, PUT_DONE],
-    ["a read with a smaller one", read("b"), 4, NOTHING_FOUND],
-    ["a deletion of nothing with a smaller one", remove("b"), 4, NOTHING_DELETED],
-    ["a compaction with a smaller one", { type: "compact", revision: 2 }, 4, { type: "compact" }],
-    ["a grant with a smaller one", { type: "leaseGrant", id: 1n, ttl: 5 }, 4, { type: "leaseGrant", ttl: 5 }],
+    ["a put with the same revision", put("b", "2"), 5, PUT_DONE],
+    ["a put with a lower revision", put("b", "2"), 4, PUT_DONE],
+    ["a read with a lower revision", read("b"), 4, NOTHING_FOUND],
+    ["a delete of a missing key with a lower revision", remove("b"), 4, NOTHING_DELETED],
+    ["a compaction with a lower revision", { type: "compact", revision: 2 }, 4, { type: "compact" }],
+    ["a lease grant with a lower revision", { type: "leaseGrant", id: 1n, ttl: 5 }, 4, { type: "leaseGrant", ttl: 5 }],
   ];
   for (const [name, request, revision, result] of later) {
     it(`never go back in real time: ${name}`, () => {

@@ -41,15 +41,15 @@ describe("session guarantees", () => {
       h.fakeCall(2, read("a", SERIALIZABLE), 2, rangeOf(A1));
       h.fakeCall(2, read("a", SERIALIZABLE), 3, rangeOf(A2));
     },
-    "staler ones of another client": (h) => {
+    "another client to read an older revision": (h) => {
       h.fakeCall(2, read("a", SERIALIZABLE), 3, rangeOf(A2));
       h.fakeCall(3, read("a", SERIALIZABLE), 2, rangeOf(A1));
     },
-    "staler ones on another member": (h) => {
+    "reading an older revision from another member": (h) => {
       h.fakeCall(2, read("a", SERIALIZABLE), 3, rangeOf(A2));
       h.fakeCall(2, read("a", SERIALIZABLE), 2, rangeOf(A1), 2n);
     },
-    "staler ones after a restart": (h) => {
+    "reading an older revision after the member restarts": (h) => {
       h.fakeCall(2, read("a", SERIALIZABLE), 3, rangeOf(A2));
       const call = h.fakeCall(2, read("a", SERIALIZABLE), 2, rangeOf(A1));
       h.calls[h.calls.indexOf(call)] = { ...call, incarnation: 2 };
@@ -66,17 +66,17 @@ describe("session guarantees", () => {
         },
       });
     },
-    "a key of its own that another one deleted": (h) => {
+    "a client's key to be missing after another client deleted it": (h) => {
       h.run(2, remove("a"));
       h.run(1, read("a"));
       h.run(1, read("a", ALL_KEYS));
     },
-    "a key of its own that another one put again": (h) => {
+    "reading a value that another client wrote over the client's own": (h) => {
       h.run(2, put("a", "4"));
       h.run(1, read("a"));
     },
-    "a read of the past": (h) => void h.run(1, read("a", { revision: 2 })),
-    "a read that tells no keys": (h) => void h.run(1, read("a", { countOnly: true })),
+    "a read at a past revision": (h) => void h.run(1, read("a", { revision: 2 })),
+    "a count-only read that returns no keys": (h) => void h.run(1, read("a", { countOnly: true })),
   };
   for (const [name, make] of Object.entries(validCases)) {
     it(`allow ${name}`, () => {
@@ -87,19 +87,19 @@ describe("session guarantees", () => {
   }
 
   const invalidCases: Record<string, [(h: HistoryBuilder) => Call, RegExp]> = {
-    "a serializable read of what never was": [
+    "a serializable read that does not match the state at its revision": [
       (h) => h.fakeCall(2, read("a", SERIALIZABLE), 3, rangeOf(A1)),
-      /is not what was at revision 3: "a"="1"@2 .* is told, but it was "a"="2"@3/,
+      /does not match the state at revision 3: got "a"="1"@2 .*, but it was "a"="2"@3/,
     ],
     "a serializable read that misses a key": [
       (h) => h.fakeCall(2, read("a", { ...ALL_KEYS, ...SERIALIZABLE }), 4, rangeOf(A2)),
-      /not what was at revision 4: no "b"/,
+      /does not match the state at revision 4: got no "b"/,
     ],
-    "a serializable read of what is still to come": [
+    "a serializable read of a revision beyond the end of the log": [
       (h) => h.fakeCall(2, read("a", SERIALIZABLE), 9, rangeOf(A2)),
       /read revision 9, but the log ends at 4/,
     ],
-    "a serializable read of what is not committed yet": [
+    "a serializable read of an uncommitted revision": [
       (h) => {
         const call = h.fakeCall(2, read("a", SERIALIZABLE), 5, rangeOf(A2));
         h.run(1, put("c", "4"));
@@ -107,7 +107,7 @@ describe("session guarantees", () => {
       },
       /read revision 5 before it was committed/,
     ],
-    "serializable reads that go back": [
+    "serializable reads from one member that go back to an older revision": [
       (h) => {
         h.fakeCall(2, read("a", SERIALIZABLE), 3, rangeOf(A2));
         return h.fakeCall(2, read("a", SERIALIZABLE), 2, rangeOf(A1));
@@ -116,28 +116,28 @@ describe("session guarantees", () => {
     ],
     "a read that does not see the client's own write": [
       (h) => h.fakeCall(1, read("a"), 3, rangeOf(A2)),
-      /its own write is not read: call #4 .* read revision 3, after call #3 .* at 4/,
+      /read-your-writes violated: call #4 .* read revision 3, after call #3 .* at 4/,
     ],
-    "a read of an older version than its own": [
+    "a read that returns an older version than the client wrote": [
       (h) => h.fakeCall(1, read("a"), 4, rangeOf(A1)),
-      /its own write is not read: call #4 .* saw "a"="1"@2 .*, after call #2/,
+      /read-your-writes violated: call #4 .* saw "a"="1"@2 .*, after call #2/,
     ],
-    "a read that misses its own key": [
+    "a read that misses a key that the client wrote": [
       (h) => h.fakeCall(1, read("a"), 4, rangeOf()),
-      /call #4 .* found no "a", after call #2 .* nobody has deleted it/,
+      /call #4 .* found no "a", after call #2 .* it was not deleted/,
     ],
-    "a range that misses its own key": [
+    "a range read that misses a key that the client wrote": [
       (h) => h.fakeCall(1, read("a", ALL_KEYS), 4, rangeOf(version("b", "3", 4))),
       /found no "a"/,
     ],
-    "a write from before what was read": [
+    "a write whose revision is not higher than that of the client's earlier read": [
       (h) => {
         h.fakeCall(2, read("a"), 4, rangeOf(A2));
         return h.fakeCall(2, put("c", "4"), 4, { type: "put", result: { prevKv: null } });
       },
       /writes do not follow reads: call #5 .* has revision 4, but call #4 .* had seen 4/,
     ],
-    "a write on one member from before what was read on another": [
+    "a write whose revision is lower than that of the client's earlier read from another member": [
       (h) => {
         h.fakeCall(2, read("a", SERIALIZABLE), 4, rangeOf(A2));
         return h.fakeCall(2, put("c", "4"), 3, { type: "put", result: { prevKv: null } }, 2n);

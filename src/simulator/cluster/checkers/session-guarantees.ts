@@ -83,7 +83,7 @@ class ClientSession {
     }
     const { discrepancy } = executeSuccessful(this.#store.at(revision), call);
     if (discrepancy === null) return null;
-    return report(`${callText(call)} is not what was at revision ${revision}: ${discrepancy.text}`, [call]);
+    return report(`${callText(call)} does not match the state at revision ${revision}: ${discrepancy.text}`, [call]);
   }
 
   #checkLinearizable(call: SuccessfulKvCall): Violation | null {
@@ -113,7 +113,7 @@ class ClientSession {
     const { revision } = call.outcome;
     if (this.#lastWrite !== null && revision < this.#lastWrite.outcome.revision) {
       const own = `${callText(this.#lastWrite)} at ${this.#lastWrite.outcome.revision}`;
-      return report(`its own write is not read: ${callText(call)} read revision ${revision}, after ${own}`, [
+      return report(`read-your-writes violated: ${callText(call)} read revision ${revision}, after ${own}`, [
         this.#lastWrite,
         call,
       ]);
@@ -124,7 +124,7 @@ class ClientSession {
         const put = this.#puts.get(kv.key);
         if (put === undefined || kv.modRevision >= put.outcome.revision) continue;
         const own = `after ${callText(put)} at ${put.outcome.revision}`;
-        return report(`its own write is not read: ${callText(call)} saw ${kvText(kv)}, ${own}`, [put, call]);
+        return report(`read-your-writes violated: ${callText(call)} saw ${kvText(kv)}, ${own}`, [put, call]);
       }
       const lost = returnsAllKeys(op.request) ? this.#checkLostPut(call, op.request, op.response.result.kvs) : null;
       if (lost !== null) return lost;
@@ -140,8 +140,8 @@ class ClientSession {
     for (const [key, put] of this.#puts) {
       if (!isInRange(key, range) || found.some((kv) => kv.key === key)) continue;
       if (this.#store.get(key, revision) === null) continue;
-      const own = `after ${callText(put)} at ${put.outcome.revision}, and nobody has deleted it`;
-      return report(`its own write is not read: ${callText(call)} found no ${quoted(key)}, ${own}`, [put, call]);
+      const own = `after ${callText(put)} at ${put.outcome.revision}, and it was not deleted`;
+      return report(`read-your-writes violated: ${callText(call)} found no ${quoted(key)}, ${own}`, [put, call]);
     }
     return null;
   }

@@ -42,15 +42,15 @@ function cancel(h: HistoryBuilder, watch: WatchRecord, compactRevision: number):
 
 describe("watch guarantees: what may be told", () => {
   const validCases: Record<string, (h: HistoryBuilder) => void> = {
-    "everything, in one message": (h) => deliverEvents(h, createWatch(h), 2, 6),
-    "everything, one by one, with progress in between": (h) => {
+    "all events in one message": (h) => deliverEvents(h, createWatch(h), 2, 6),
+    "one message per revision, with progress messages in between": (h) => {
       const watch = createWatch(h);
       for (let revision = 2; revision <= 6; revision++) {
         deliverEvents(h, watch, revision);
         progress(h, watch, revision);
       }
     },
-    "nothing yet": (h) => void createWatch(h),
+    "a watch that has received no events yet": (h) => void createWatch(h),
     "one revision in fragments": (h) => {
       const watch = createWatch(h, { startRevision: 4 });
       const [one, two] = h.events(4);
@@ -58,12 +58,12 @@ describe("watch guarantees: what may be told", () => {
       h.deliver(watch, { type: "events", revision: 4, fragment: false, events: two ? [two] : [] });
       deliverEvents(h, watch, 5, 6);
     },
-    "only what is in range": (h) => {
+    "only the events in the watched range": (h) => {
       const watch = createWatch(h, { key: "b", rangeEnd: "" });
       deliverEvents(h, watch, 3);
       progress(h, watch, 6);
     },
-    "only what passes the filters": (h) => {
+    "only the events that pass the filters": (h) => {
       const watch = createWatch(h, { noPut: true });
       deliverEvents(h, watch, 5);
       const other = createWatch(h, { key: "a", rangeEnd: "", noDelete: true });
@@ -75,33 +75,33 @@ describe("watch guarantees: what may be told", () => {
       });
       progress(h, other, 6);
     },
-    "what comes after its creation": (h) => {
+    "only events after the watch's creation when there is no start revision": (h) => {
       const watch = createWatch(h, { startRevision: 0 });
       h.run(1, put("e", "6"));
       deliverEvents(h, watch, 7);
     },
-    "what comes from a revision on that is still to come": (h) => {
+    "events from a future start revision": (h) => {
       const watch = createWatch(h, { startRevision: 8 });
       h.run(1, put("e", "6"));
       h.run(1, put("e", "7"));
       deliverEvents(h, watch, 8);
     },
-    "previous versions": (h) => {
+    "events with previous versions": (h) => {
       const watch = createWatch(h, { prevKv: true });
       const events = h.changes.flatMap((change) => change.events);
       h.deliver(watch, { type: "events", revision: 6, fragment: false, events });
     },
-    "no previous versions of what was compacted": (h) => {
+    "events without previous versions when those were compacted": (h) => {
       const watch = createWatch(h, { prevKv: true, startRevision: 4 });
       h.run(1, { type: "compact", revision: 4 });
       deliverEvents(h, watch, 4);
     },
-    "that it needs what was compacted": (h) => {
+    "cancellation when the start revision is compacted": (h) => {
       h.run(1, { type: "compact", revision: 4 });
       cancel(h, createWatch(h, { startRevision: 3 }), 4);
     },
-    "that it is refused": (h) => cancel(h, h.watch(), 0),
-    "everything there is, for a range without key and end": (h) =>
+    "cancellation before the watch was created": (h) => cancel(h, h.watch(), 0),
+    "all events when the key is empty and the range has no end": (h) =>
       deliverEvents(h, createWatch(h, { key: "", rangeEnd: "\0" }), 2, 6),
   };
   for (const [name, make] of Object.entries(validCases)) {
@@ -132,7 +132,7 @@ describe("watch guarantees: what must not be told", () => {
       },
       /not ordered: put "e"@7/,
     ],
-    "a header that goes back": [
+    "a header whose revision decreases": [
       (h) => {
         const watch = createWatch(h);
         deliverEvents(h, watch, 2, 5);
@@ -140,7 +140,7 @@ describe("watch guarantees: what must not be told", () => {
       },
       /not ordered: revision 4 came after everything up to 5/,
     ],
-    "an event twice": [
+    "a duplicate event": [
       (h) => {
         const watch = createWatch(h);
         deliverEvents(h, watch, 2);
@@ -148,7 +148,7 @@ describe("watch guarantees: what must not be told", () => {
       },
       /not unique: put "a"@2/,
     ],
-    "an event twice in a message": [
+    "a duplicate event within one message": [
       (h) => {
         const events = [...h.events(2), ...h.events(2)];
         h.deliver(createWatch(h), { type: "events", revision: 2, fragment: false, events });
@@ -161,7 +161,7 @@ describe("watch guarantees: what must not be told", () => {
         deliverEvents(h, watch, 2);
         deliverEvents(h, watch, 4);
       },
-      /a gap: put "a"@4 "3" is told, but put "b"@3 "2" was not/,
+      /a gap: put "a"@4 "3" was delivered, but put "b"@3 "2" was not/,
     ],
     "a gap at the start": [(h) => deliverEvents(h, createWatch(h), 3), /a gap: .* put "a"@2 "1" was not/],
     "a gap in a revision": [
@@ -174,7 +174,7 @@ describe("watch guarantees: what must not be told", () => {
         }),
       /a gap: put "c"@4/,
     ],
-    "half a revision": [
+    "a message with only half of a revision's events": [
       (h) =>
         h.deliver(createWatch(h, { startRevision: 4 }), {
           type: "events",
@@ -192,15 +192,15 @@ describe("watch guarantees: what must not be told", () => {
       },
       /not atomic: progress came between/,
     ],
-    "progress ahead of events": [
+    "a progress message ahead of undelivered events": [
       (h) => progress(h, createWatch(h), 3),
-      /not bookmarkable: progress says 3, but put "a"@2/,
+      /not bookmarkable: progress reports 3, but put "a"@2/,
     ],
-    "progress in a header ahead of events": [
+    "a header revision ahead of undelivered events": [
       (h) => deliverEvents(h, createWatch(h), 2, 2, 4),
-      /not bookmarkable: the message's header says 4, but put "b"@3/,
+      /not bookmarkable: the message's header reports 4, but put "b"@3/,
     ],
-    "events that progress had passed": [
+    "an event older than an earlier progress message": [
       (h) => {
         const watch = createWatch(h, { key: "b", rangeEnd: "" });
         deliverEvents(h, watch, 3);
@@ -209,11 +209,11 @@ describe("watch guarantees: what must not be told", () => {
       },
       /not ordered: put "b"@3/,
     ],
-    "events from before its start": [
+    "events from before the start revision": [
       (h) => deliverEvents(h, createWatch(h, { startRevision: 4 }), 3, 4),
       /not resumable: put "b"@3/,
     ],
-    "events from before its creation": [
+    "events from before the watch's creation": [
       (h) => deliverEvents(h, createWatch(h, { startRevision: 0 }), 6),
       /not (ordered|unique)/,
     ],
@@ -221,44 +221,44 @@ describe("watch guarantees: what must not be told", () => {
       (h) => deliverEvents(h, createWatch(h, { key: "b", rangeEnd: "" }), 2),
       /outside of the watch's range/,
     ],
-    "filtered puts": [(h) => deliverEvents(h, createWatch(h, { noPut: true }), 2), /filtered out/],
-    "filtered deletions": [
+    "a put despite the noPut filter": [(h) => deliverEvents(h, createWatch(h, { noPut: true }), 2), /filtered out/],
+    "a delete despite the noDelete filter": [
       (h) => deliverEvents(h, createWatch(h, { noDelete: true, startRevision: 5 }), 5),
       /filtered out/,
     ],
-    "another value": [
+    "an event with the wrong value": [
       (h) => {
         const events = h.events(2).map((event) => ({ ...event, kv: { ...event.kv, value: "x" } }));
         h.deliver(createWatch(h), { type: "events", revision: 2, fragment: false, events });
       },
-      /put "a"@2 "x" is told, but revision 2 is put "a"@2 "1"/,
+      /put "a"@2 "x" was delivered, but revision 2 is put "a"@2 "1"/,
     ],
-    "a revision that there is not": [
+    "a revision that is not in the log": [
       (h) => {
         const events = h.events(6).map((event) => ({ ...event, kv: { ...event.kv, modRevision: 9 } }));
         h.deliver(createWatch(h), { type: "events", revision: 9, fragment: false, events });
       },
-      /revision 9 was told, but the log ends at 6/,
+      /revision 9 was delivered, but the log ends at 6/,
     ],
     "an event newer than the header": [
       (h) => deliverEvents(h, createWatch(h), 2, 3, 2),
       /put "b"@3 "2" is newer than the header, 2/,
     ],
-    "what is not committed yet": [
+    "an event delivered before it was committed": [
       (h) => {
         const watch = createWatch(h, { startRevision: 0 });
         const moment = h.tick();
         h.run(1, put("e", "6"));
         watch.messages.push({ type: "events", moment, revision: 7, fragment: false, events: h.events(7) });
       },
-      /revision 7 was told before it was committed/,
+      /revision 7 was delivered before it was committed/,
     ],
-    "a previous version that was not asked for": [
+    "a previous version that was not requested": [
       (h) => {
         const events = h.changes[2]?.events ?? [];
         h.deliver(createWatch(h, { startRevision: 4 }), { type: "events", revision: 4, fragment: false, events });
       },
-      /previous version, which was not asked for/,
+      /previous version, which was not requested/,
     ],
     "a wrong previous version": [
       (h) => {
@@ -275,19 +275,22 @@ describe("watch guarantees: what must not be told", () => {
       },
       /with "a"="x"@2 .* as the previous version, but it was "a"="1"@2/,
     ],
-    "no previous version": [
+    "a missing previous version": [
       (h) => deliverEvents(h, createWatch(h, { startRevision: 4, prevKv: true }), 4),
       /without a previous version, but it was "a"="1"@2/,
     ],
-    "a compaction that was not": [(h) => cancel(h, createWatch(h), 4), /because 4 is compacted, but nothing was/],
-    "a compaction that went not as far": [
+    "cancellation for a compaction that never happened": [
+      (h) => cancel(h, createWatch(h), 4),
+      /because 4 is compacted, but nothing was/,
+    ],
+    "cancellation with a higher compact revision than was committed": [
       (h) => {
         h.run(1, { type: "compact", revision: 3 });
         cancel(h, createWatch(h), 4);
       },
       /because 4 is compacted, but only 3 was/,
     ],
-    "a compaction that takes nothing it needs": [
+    "cancellation for a compaction that removed no revision that the watch needs": [
       (h) => {
         const watch = createWatch(h);
         deliverEvents(h, watch, 2, 4);
@@ -296,7 +299,7 @@ describe("watch guarantees: what must not be told", () => {
       },
       /but needs nothing that is older than 5/,
     ],
-    "anything after it was canceled": [
+    "a message after the watch was canceled": [
       (h) => {
         const watch = createWatch(h);
         cancel(h, watch, 0);
@@ -304,9 +307,9 @@ describe("watch guarantees: what must not be told", () => {
       },
       /"events" came after the watch was canceled/,
     ],
-    "anything before it was created": [(h) => deliverEvents(h, h.watch(), 2), /before the watch was created/],
-    "that it was created twice": [(h) => h.deliver(createWatch(h), { type: "created", revision: 6 }), /created twice/],
-    "events that are none": [
+    "a message before the watch was created": [(h) => deliverEvents(h, h.watch(), 2), /before the watch was created/],
+    "a second created message": [(h) => h.deliver(createWatch(h), { type: "created", revision: 6 }), /created twice/],
+    "an events message with no events": [
       (h) => h.deliver(createWatch(h), { type: "events", revision: 2, fragment: false, events: [] }),
       /no event/,
     ],
@@ -352,14 +355,14 @@ const messageMutations: Record<string, (messages: WatchMessage[], random: Seeded
     const message = messages[at];
     return message !== undefined && messages.splice(at, 0, message).length === 0;
   },
-  "two events in a wrong order": (messages, random) => {
+  "events in the wrong order": (messages, random) => {
     const at = pickEvents(messages, random);
     const message = messages[at];
     if (message?.type !== "events" || message.events.length < 2) return false;
     messages[at] = { ...message, events: message.events.toReversed() };
     return true;
   },
-  "progress that ran ahead": (messages, random) => {
+  "a progress message sent before its events": (messages, random) => {
     const at = pickEvents(messages, random);
     const message = messages[at];
     if (message?.type !== "events") return false;

@@ -78,7 +78,7 @@ class WatchReplay {
     const early = this.#checkCommitted(message.revision, message.moment.order);
     if (early !== null) return early;
     if (message.revision < this.#deliveredUpTo) {
-      return `not ordered: revision ${message.revision} came after everything up to ${this.#deliveredUpTo} had been told`;
+      return `not ordered: revision ${message.revision} came after everything up to ${this.#deliveredUpTo} had been delivered`;
     }
     if (message.type === "events") return this.#checkEvents(message);
     if (this.#isFragmentOpen) return "not atomic: progress came between the fragments of a revision";
@@ -97,12 +97,12 @@ class WatchReplay {
   #checkCommitted(revision: number, order: number): string | null {
     if (revision <= FIRST_REVISION) return null;
     const change = this.#store.change(revision);
-    if (change === null) return `revision ${revision} was told, but the log ends at ${this.#store.revision}`;
-    return change.committed.order > order ? `revision ${revision} was told before it was committed` : null;
+    if (change === null) return `revision ${revision} was delivered, but the log ends at ${this.#store.revision}`;
+    return change.committed.order > order ? `revision ${revision} was delivered before it was committed` : null;
   }
 
   #checkEvents(message: EventsMessage): string | null {
-    if (message.events.length === 0) return "a message of events has no event";
+    if (message.events.length === 0) return "an events message has no events";
     for (const event of message.events) {
       const problem = this.#checkEvent(event, message);
       if (problem !== null) return problem;
@@ -122,11 +122,12 @@ class WatchReplay {
     if (modRevision > message.revision) return `${eventText(event)} is newer than the header, ${message.revision}`;
     if (modRevision < startRevision) return `not resumable: ${eventText(event)} is from before the watch's start`;
     const change = this.#store.change(modRevision);
-    if (change === null) return `${eventText(event)} is told, but there is no revision ${modRevision}`;
+    if (change === null) return `${eventText(event)} was delivered, but there is no revision ${modRevision}`;
     const index = change.events.findIndex((other) => isSameEvent(other, event));
-    if (index < 0) return `${eventText(event)} is told, but revision ${modRevision} is ${eventTexts(change)}`;
-    if (!isInRange(kv.key, this.#range)) return `${eventText(event)} is told, which is outside of the watch's range`;
-    if (event.type === "put" ? noPut : noDelete) return `${eventText(event)} is told, which is filtered out`;
+    if (index < 0) return `${eventText(event)} was delivered, but revision ${modRevision} is ${eventTexts(change)}`;
+    if (!isInRange(kv.key, this.#range))
+      return `${eventText(event)} was delivered, but is outside of the watch's range`;
+    if (event.type === "put" ? noPut : noDelete) return `${eventText(event)} was delivered, but is filtered out`;
     const previous = this.#checkPrevious(event, change.events[index] as WatchEvent, message);
     if (previous !== null) return previous;
     return this.#checkIsNext(event);
@@ -137,8 +138,8 @@ class WatchReplay {
     const { modRevision } = event.kv;
     if (modRevision < this.#revision || (modRevision === this.#revision && this.#wasDelivered(event))) {
       return modRevision === this.#lastDeliveredRevision()
-        ? `not unique: ${eventText(event)} is told a second time`
-        : `not ordered: ${eventText(event)} is told after later ones`;
+        ? `not unique: ${eventText(event)} was delivered a second time`
+        : `not ordered: ${eventText(event)} was delivered after later ones`;
     }
     let next = this.#watchedEventAt(this.#revision, this.#index);
     while (next === null && this.#revision < modRevision) {
@@ -148,7 +149,7 @@ class WatchReplay {
     }
     if (next === null || !isSameEvent(next, event)) {
       const missing = next === null ? "" : eventText(next);
-      return `a gap: ${eventText(event)} is told, but ${missing} was not`;
+      return `a gap: ${eventText(event)} was delivered, but ${missing} was not`;
     }
     this.#index += 1;
     return null;
@@ -168,7 +169,9 @@ class WatchReplay {
     const { prevKv } = event;
     if (prevKv === null && reference.prevKv === null) return null;
     if (!this.#watch.prevKv) {
-      return prevKv === null ? null : `${eventText(event)} is told with its previous version, which was not asked for`;
+      return prevKv === null
+        ? null
+        : `${eventText(event)} was delivered with its previous version, which was not requested`;
     }
     if (isSameOrNone(prevKv, reference.prevKv)) return null;
     const actualText =
@@ -177,7 +180,7 @@ class WatchReplay {
     const isCompacted = this.#store.compactedBy(moment.order) >= event.kv.modRevision;
     if (prevKv === null && isCompacted) return null;
     const expectedText = reference.prevKv === null ? "there was none" : `it was ${kvText(reference.prevKv)}`;
-    return `${eventText(event)} is told ${actualText}, but ${expectedText}`;
+    return `${eventText(event)} was delivered ${actualText}, but ${expectedText}`;
   }
 
   /** Everything up to a revision is said to have been told. */
@@ -185,7 +188,7 @@ class WatchReplay {
     for (; this.#revision <= revision; this.#revision += 1) {
       const missing = this.#watchedEventAt(this.#revision, this.#index);
       if (missing !== null)
-        return `not bookmarkable: ${source} says ${revision}, but ${eventText(missing)} was not told`;
+        return `not bookmarkable: ${source} reports ${revision}, but ${eventText(missing)} was not delivered`;
       this.#index = 0;
     }
     this.#deliveredUpTo = Math.max(this.#deliveredUpTo, revision);

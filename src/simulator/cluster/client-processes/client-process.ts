@@ -63,7 +63,7 @@ export class ClientProcess {
   }
 
   start(): ClientIncarnation {
-    assert(this.#incarnation === null, `${this.name} runs already: kill it before it is started again`);
+    assert(this.#incarnation === null, `${this.name} is already running: kill it before restarting it`);
     const { machine, hosts, limits, keepalive, sessionTtlMs, transactions = {}, logger } = this.#options;
     const { environment, process } = machine.boot(logger);
     const { network, clock, random } = environment;

@@ -199,7 +199,7 @@ class NetworkChannel implements Channel {
       const silentMs = this.#clock.now() - this.#lastReceivedAt;
       if (silentMs >= timeMs + timeoutMs) {
         this.#connection.destroy();
-        return this.#close(new Error(`nothing came for ${silentMs} ms`));
+        return this.#close(new Error(`received nothing for ${silentMs} ms`));
       }
       if (silentMs >= timeMs) this.#send(0, FrameKind.ping, NO_PAYLOAD);
       this.#scheduleKeepalive(silentMs >= timeMs ? timeoutMs : timeMs - silentMs);
@@ -207,9 +207,9 @@ class NetworkChannel implements Channel {
   }
 
   #failureOf(kind: FrameKind, payload: Uint8Array): CallFailure {
-    if (kind === FrameKind.refused) return unavailable(this.endpoint, "nobody is there to take it", false);
+    if (kind === FrameKind.refused) return unavailable(this.endpoint, "the member is not serving", false);
     const reason = decodeReason(payload);
-    if (reason === null) return unavailable(this.endpoint, "the member ended it without an answer", true);
+    if (reason === null) return unavailable(this.endpoint, "the member ended the call without a response", true);
     return fromQuorate(CallFailure.answered(reason.status, reason.message));
   }
 }

@@ -87,7 +87,7 @@ export class Caller {
       end: (end) => finish(outcomeOf(request.type, end, response)),
     });
     const timer = world.timeline.at(world.timeline.now + this.#timeoutMs, () => {
-      finish({ type: "unknown", message: "the client gave up" });
+      finish({ type: "unknown", message: "the client timed out" });
       call.cancel();
     });
   }
@@ -96,7 +96,7 @@ export class Caller {
 function outcomeOf(type: ClientRequest["type"], end: CallEnd, response: Uint8Array | null): Outcome {
   switch (end.type) {
     case "ok":
-      if (response === null) return { type: "unknown", message: "ended without an answer" };
+      if (response === null) return { type: "unknown", message: "ended without a response" };
       return { type: "answered", ...decodeResponse(type, response) };
     case "error": {
       const { status, message } = end.error;

@@ -120,7 +120,7 @@ export class Operator {
         world.later(RETRY_DELAY_MS, attempt);
       };
       const replica = member?.replica ?? null;
-      if (member === null || replica === null) return retry("nobody leads");
+      if (member === null || replica === null) return retry("no leader");
       let settled = false;
       const retryOnce = (reason: string): void => {
         if (settled) return;
@@ -129,12 +129,12 @@ export class Operator {
       };
       member.enter(() => {
         request(replica).then(
-          () => retryOnce("answered"),
+          () => retryOnce("responded"),
           (error: unknown) => retryOnce(isError(error) ? error.message : String(error)),
         );
       });
       // Its process may die, or stand still, without an answer.
-      world.later(10 * RETRY_DELAY_MS, () => retryOnce("no answer"));
+      world.later(10 * RETRY_DELAY_MS, () => retryOnce("no response"));
     };
     attempt();
   }

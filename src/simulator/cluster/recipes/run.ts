@@ -48,8 +48,8 @@ export class RecipeRun {
     const { workload } = this;
     this.nemesis.heal();
     workload.faultsEnded = true;
-    this.#world.trace.note("world", "programs are left in peace from now on");
-    await this.#expectEventually("every program gets its turn", () => workload.waiting());
+    this.#world.trace.note("world", "client faults have ended");
+    await this.#expectEventually("every client makes progress", () => workload.waiting());
     if (this.#world.violation !== null) return;
     workload.stop();
     await this.#expectEventually("nothing is left behind", () => workload.leftBehind());

@@ -164,7 +164,7 @@ export class RecipeWorkload implements SharedContext {
   /** Who has not got on since it is calm, in words. */
   waiting(): string[] {
     return this.clients.flatMap(({ incarnation, name }) => {
-      if (incarnation === null) return [`${name} does not run`];
+      if (incarnation === null) return [`${name} is not running`];
       const open = this.plan.recipes.filter((recipe) => !this.#progress.has(`${incarnation.name} ${recipe}`));
       return open.length === 0 ? [] : [`${incarnation.name} waits for: ${open.join(", ")}`];
     });
@@ -195,7 +195,10 @@ export class RecipeWorkload implements SharedContext {
   reportUnexpected(incarnation: ClientIncarnation, description: string, error: unknown): void {
     const text = isError(error) ? (error.stack ?? error.message) : String(error);
     const code = error instanceof QuorateError ? `${error.code}: ` : "";
-    this.#world.violated("recipes fail as they say", `${incarnation.name}, ${description}: ${code}${text}`);
+    this.#world.violated(
+      "recipes fail only with documented errors",
+      `${incarnation.name}, ${description}: ${code}${text}`,
+    );
   }
 
   #loop(ctx: ClientContext, name: OperationName): void {

@@ -107,10 +107,10 @@ async function serve(
   const isDelayed = !shared.faultsEnded && kind === "run" && delays === step;
   if (isDelayed || fails()) {
     if (random.chance(0.5)) deliverLater();
-    throw unavailable("did not come in time");
+    throw unavailable("did not arrive in time");
   }
   await call({ signal });
-  if (fails()) throw unavailable("was not answered");
+  if (fails()) throw unavailable("got no response");
   return Number(fence);
 }
 

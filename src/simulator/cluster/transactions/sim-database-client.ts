@@ -86,7 +86,7 @@ export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
           await this.#call({ do: "commitAlone", name, share: share() }, call);
         } catch (error) {
           if (!(error instanceof CallFailure) || !error.mayHaveArrived) throw error;
-          throw new QuorateError("OUTCOME_UNKNOWN", GrpcStatus.unknown, `${this.name} did not answer`, {
+          throw new QuorateError("OUTCOME_UNKNOWN", GrpcStatus.unknown, `${this.name} did not respond`, {
             cause: error,
           });
         }

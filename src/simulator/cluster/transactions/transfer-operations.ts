@@ -77,7 +77,7 @@ async function transfer(
         const attempt = recorder.begin(incarnation, tx.name);
         last = attempt;
         for (const move of moves) await applyMove(move, participants.of(tx, move.participant, locking), attempt);
-        if (fails) throw new QuorateError("REFUSED", GrpcStatus.aborted, "the work was given up");
+        if (fails) throw new QuorateError("REFUSED", GrpcStatus.aborted, "injected failure");
         // With pessimistic locks, the others may be waiting for this transaction.
         if (locking.locking !== "pessimistic") await beforePrepare?.();
       },
@@ -86,7 +86,7 @@ async function transfer(
   } catch (error) {
     const isAborted = hasCode(error, "TRANSACTION_ABORTED");
     if (!isAborted && !hasCode(error, "OUTCOME_UNKNOWN"))
-      throw new Error(`this is no end of a transaction: ${String(error)}`, { cause: error });
+      throw new Error(`unexpected transaction error: ${String(error)}`, { cause: error });
     recordOutcome(isAborted ? "aborted" : "unknown");
     throw error;
   }
@@ -148,7 +148,7 @@ function drawMoves(ctx: ClientContext, names: readonly string[]): readonly Move[
 
 function planOf({ shared }: ClientContext): TransactionPlan {
   const { transactions } = shared.plan;
-  assert(transactions !== null, "programs make transfers, and their plan does not say how");
+  assert(transactions !== null, "the plan includes transfers but has no transaction settings");
   return transactions;
 }
 

@@ -24,7 +24,7 @@ const LOST: readonly string[] = ["FENCED", "SESSION_LOST", "OUTCOME_UNKNOWN"];
 /** Of a run with such plans. */
 export function workPlanOf({ shared }: ClientContext): WorkPlan {
   const { work } = shared.plan;
-  if (work === null) throw new Error("a plan has uses of work, and says nothing about it");
+  if (work === null) throw new Error("the plan includes queue or task operations but has no work settings");
   return work;
 }
 

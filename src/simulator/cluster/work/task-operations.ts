@@ -146,7 +146,7 @@ async function attempt(ctx: ClientContext, context: TaskContext<TaskState>): Pro
     if (waits) await saving;
     if (random.chance(0.2)) await context.progress(step);
     if (random.chance(0.2)) await context.guard.put(`${GUARDED_PREFIX}${JOB}/${run.id}`, `${run.index}`);
-    if (!shared.faultsEnded && random.chance(workPlanOf(ctx).failing)) throw new Error("as the plan says");
+    if (!shared.faultsEnded && random.chance(workPlanOf(ctx).failing)) throw new Error("injected failure");
   }
   await allSaved;
   context.effect(`${EFFECT_PREFIX}${JOB}/${run.id}`, `${run.index}`);

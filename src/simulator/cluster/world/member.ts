@@ -127,7 +127,7 @@ export class WorldMember {
     const { environment, process } = this.machine.boot(this.#events.logger(this));
     this.#process = process;
     this.#clock = environment.clock;
-    this.#events.markSettled(this, `starts, life ${this.incarnations}`);
+    this.#events.markSettled(this, `starts, incarnation ${this.incarnations}`);
     process.enter(() => {
       assemble(this.options, {
         environment,

@@ -145,7 +145,10 @@ export class World {
         violated: (_member, property, message) => this.violated(property, message),
         exitedAsRemoved: ({ id, name: memberName }) => {
           if (this.observer.truth.keyspace.members.wasRemoved(id)) return;
-          this.violated("only removed members are told so", `${memberName} ended as removed, and was not`);
+          this.violated(
+            "only removed members exit as removed",
+            `${memberName} exited as removed, but its removal was never committed`,
+          );
         },
         logger: (source) => this.#logger(source),
       },

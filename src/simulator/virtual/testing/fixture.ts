@@ -38,7 +38,8 @@ export class MachineFixture {
       settled = true;
     };
     promise.then(markSettled, markSettled);
-    if (!(await this.timeline.run(withinMs, () => settled))) throw new Error(`nothing came of it in ${withinMs} ms`);
+    if (!(await this.timeline.run(withinMs, () => settled)))
+      throw new Error(`the promise did not settle within ${withinMs} ms`);
     return promise;
   }
 }

@@ -68,7 +68,7 @@ export class ChosenInOneBallot implements Property {
       if ([before.membership, now.membership].some((membership) => isCommitQuorum(membership, options, accepted)))
         continue;
       const by = formatAcceptors(before.membership, accepted);
-      const description = `decides slot ${slot} in round ${round}, accepted there on the disks of ${by}`;
+      const description = `decides slot ${slot} in round ${round}, durably accepted by ${by}`;
       violated(this, member, `${description}: no quorum of ${describeMembership(before.membership)}`, { slot, round });
     }
   }
@@ -76,5 +76,5 @@ export class ChosenInOneBallot implements Property {
 
 function formatAcceptors({ voters }: Membership, accepted: (id: bigint) => boolean): string {
   const ids = voters.filter(accepted).map((id) => id.toString(16));
-  return ids.length === 0 ? "nobody" : ids.join(",");
+  return ids.length === 0 ? "no voter" : ids.join(",");
 }

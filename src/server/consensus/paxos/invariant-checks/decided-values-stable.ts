@@ -11,7 +11,7 @@ interface SlotValue {
 }
 
 export class DecidedValuesStable implements Property {
-  readonly name = "decided values stay";
+  readonly name = "decided values are stable";
   readonly source = "Lamport, Paxos Made Simple, P2c; CCF consensus spec, AppendOnlyProp";
   readonly #group: ObservedGroup;
   /** By member and slot. */

@@ -9,7 +9,7 @@ import { type Property, violated } from "../../invariant-checks/property.ts";
 import { decodeHardState, type HardState } from "../hard-state.ts";
 
 export class MonotonicBallots implements Property {
-  readonly name = "ballots only grow";
+  readonly name = "monotonic ballots";
   readonly source =
     "Paxos.tla, maxBal; trex AcceptPropertyTests; palantir/atlasdb#1508 (a wiped acceptor promises again)";
   readonly #promised = new Map<ObservedMember, number>();
@@ -19,7 +19,8 @@ export class MonotonicBallots implements Property {
     if (durableState === null || loss !== "none" || untrusted) return;
     const promised = decodeHardState(durableState).round;
     const found = state === null ? 0 : decodeHardState(state).round;
-    if (found < promised) violated(this, member, `comes back with round ${found}, its disk had promised ${promised}`);
+    if (found < promised)
+      violated(this, member, `restarts in round ${found}, but had durably promised round ${promised}`);
   }
 
   started(member: ObservedMember, { state }: EngineStart): void {
@@ -40,7 +41,7 @@ export class MonotonicBallots implements Property {
       return decodeHardState(state);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      return violated(this, member, `writes what cannot be: ${error.message}`);
+      return violated(this, member, `writes an invalid hard state: ${error.message}`);
     }
   }
 }

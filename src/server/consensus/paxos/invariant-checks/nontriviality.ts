@@ -50,7 +50,7 @@ export class Nontriviality implements Property {
       const entry = member.engine.entryAt(slot);
       if (entry === null || this.#wasProposed(member, entry.epoch, entry.kind, entry.data)) continue;
       const description =
-        entry.kind === EntryKind.hole ? "a hole" : `a value of epoch ${entry.epoch} that nobody proposed`;
+        entry.kind === EntryKind.hole ? "a hole" : `a value of epoch ${entry.epoch} that was never proposed`;
       violated(this, member, `decides ${description} in slot ${slot}`, {
         slot,
         entryEpoch: entry.epoch,

@@ -7,7 +7,7 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "../../invariant-checks/property.ts";
 
 export class OneChangeAtATime implements Property {
-  readonly name = "changes of membership in turn";
+  readonly name = "one membership change at a time";
   readonly source = "Lamport, Malkhi and Zhou, Reconfiguring a State Machine, §3 (R-alpha with alpha = 1)";
   readonly #group: ObservedGroup;
 
@@ -21,7 +21,7 @@ export class OneChangeAtATime implements Property {
     for (const { index, kind, epoch } of write.entries) {
       if (kind !== EntryKind.membership) continue;
       if (now.lastIndex > index && now.commit < index) {
-        const description = `proposes slot ${now.lastIndex} behind the change in slot ${index}, which is not decided`;
+        const description = `proposes slot ${now.lastIndex} after the change in slot ${index}, which is not decided`;
         violated(this, member, description, { index, commit: now.commit });
       }
       if (epoch !== now.epoch || member.ledEpoch !== now.epoch) continue;

@@ -8,7 +8,7 @@ import { Ballots } from "../ballots.ts";
 import { decodeHardState } from "../hard-state.ts";
 
 export class OneValuePerBallot implements Property {
-  readonly name = "one value a ballot and slot";
+  readonly name = "one value per ballot and slot";
   readonly source = "Lamport, The Part-Time Parliament, B3; Voting.tla, OneValuePerBallot";
   /** By slot: the values of each round. */
   readonly #values: (Map<number, number> | undefined)[] = [];
@@ -49,7 +49,7 @@ export class OneValuePerBallot implements Property {
     const known = values.get(round);
     if (known === undefined) values.set(round, value);
     else if (known !== value) {
-      violated(this, member, `accepts another value in slot ${index} in round ${round} than there was`, {
+      violated(this, member, `accepts a second value in slot ${index} in round ${round}`, {
         slot: index,
         round,
         entryEpoch: entry.epoch,

@@ -84,7 +84,7 @@ describe("Paxos's properties", () => {
     property.advanced(one.withLog(first, 2), { from: 2, to: 2, firstNew: 2 });
     property.advanced(other.withLog(first, 2), { from: 1, to: 2, firstNew: 3 });
     const wrong = other.withLog([command(1, 1), noop(2, 2)], 2);
-    assertViolation(property, /decides another value in slot 2 than member 1 did/, () =>
+    assertViolation(property, /decides a different value in slot 2 than member 1 did/, () =>
       property.advanced(wrong, { from: 2, to: 2, firstNew: 3 }),
     );
   });
@@ -99,7 +99,7 @@ describe("Paxos's properties", () => {
     const accepted = { accepted: [{ id: 5, epoch: 2, index: 2 }] };
     property.drained(leader.member, { ...writing({}), ...accepted });
     property.advanced(leader.withLog([initial, value], 2), { from: 1, to: 2, firstNew: 1 });
-    assertViolation(property, /decides a value of epoch 2 that nobody proposed in slot 3/, () =>
+    assertViolation(property, /decides a value of epoch 2 that was never proposed in slot 3/, () =>
       property.advanced(leader.withLog([initial, value, command(2, 3, "made up")], 3), { from: 3, to: 3, firstNew: 3 }),
     );
     const hole = { epoch: 2, index: 3, kind: EntryKind.hole, data: new Uint8Array(0) };
@@ -116,11 +116,11 @@ describe("Paxos's properties", () => {
       property.drained(member.member, writing({ state: state({ round: 4 }) })),
     );
     member.durableState = state({ round: 5 });
-    assertViolation(property, /comes back with round 3, its disk had promised 5/, () =>
+    assertViolation(property, /restarts in round 3, but had durably promised round 5/, () =>
       property.starting(member.member, start({ state: state({ round: 3 }) })),
     );
     const above = encodeHardState({ ...noHardState, round: 6, runs: [{ from: 2, round: 7 }] });
-    assertViolation(property, /writes what cannot be: .* round 7: promised is 6/, () =>
+    assertViolation(property, /writes an invalid hard state: .* round 7: promised is 6/, () =>
       property.drained(member.member, writing({ state: above })),
     );
   });
@@ -134,7 +134,7 @@ describe("Paxos's properties", () => {
     property.drained(one.withLog([a]), writing({ entries: [a] }));
     property.drained(other.withLog([a]), writing({ entries: [a] }));
     const b = command(5, 1, "b");
-    assertViolation(property, /accepts another value in slot 1 in round 5/, () =>
+    assertViolation(property, /accepts a second value in slot 1 in round 5/, () =>
       property.drained(other.withLog([b]), writing({ entries: [b], state: state({ round: 6, runs }) })),
     );
     const hole = { epoch: 5, index: 1, kind: EntryKind.hole, data: new Uint8Array(0) };
@@ -159,7 +159,7 @@ describe("Paxos's properties", () => {
     for (const each of [leader, peer]) property.stepped(each.member, { type: "durable", write: 1 });
     property.advanced(leader.member, { from: 2, to: 2, firstNew: 2 });
     Object.assign(leader, disk(5, 3));
-    assertViolation(property, /decides slot 3 in round 5, accepted there on the disks of 1: no quorum/, () =>
+    assertViolation(property, /decides slot 3 in round 5, durably accepted by 1: no quorum/, () =>
       property.advanced(leader.member, { from: 3, to: 3, firstNew: 3 }),
     );
   });
@@ -188,7 +188,7 @@ describe("Paxos's properties", () => {
     leader.now.role = "leader";
     leader.now.epoch = 2;
     const entries = [command(1, 1), change(2, 2, three), noop(2, 3)];
-    assertViolation(property, /proposes slot 3 behind the change in slot 2, which is not decided/, () =>
+    assertViolation(property, /proposes slot 3 after the change in slot 2, which is not decided/, () =>
       property.drained(leader.withLog(entries, 1), writing({ entries: entries.slice(1) })),
     );
     leader.ledEpoch = 2;

@@ -27,7 +27,11 @@ export class SlotConsistency implements Property {
       if (known === undefined) this.#decided[slot] = value;
       else if (known.epoch !== value.epoch || known.fingerprint !== value.fingerprint) {
         const by = known.by.toString(16);
-        violated(this, member, `decides another value in slot ${slot} than member ${by} did`, { slot, value, known });
+        violated(this, member, `decides a different value in slot ${slot} than member ${by} did`, {
+          slot,
+          value,
+          known,
+        });
       }
     }
   }

@@ -115,7 +115,7 @@ export class PaxosHarness {
       const effects = this.tick(25);
       if (this.engine.status.role !== "follower") return effects;
     }
-    throw new Error("it does not stand for election");
+    throw new Error("the member did not start an election");
   }
 
   /** Times out and is let through by these: the effects in which it prepares. */

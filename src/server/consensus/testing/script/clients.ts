@@ -26,7 +26,7 @@ export class Clients {
 
   /** Begins a call; its id is its place in the order of all. */
   begin(name: string, member: MemberId): number {
-    if (this.#named.has(name)) throw new ScriptError(`there is a ${name} already: give this one another name`);
+    if (this.#named.has(name)) throw new ScriptError(`a call named ${name} already exists: use another name`);
     const id = this.beginUnnamed(name, member);
     this.#named.set(name, this.byId(id));
     return id;
@@ -50,13 +50,13 @@ export class Clients {
 
   byId(id: number): Call {
     const call = this.#calls[id - 1];
-    if (call === undefined) throw new RangeError(`an engine speaks of a call ${id} that nobody made`);
+    if (call === undefined) throw new RangeError(`an engine referred to unknown call ${id}`);
     return call;
   }
 
   byName(name: string): Call {
     const call = this.#named.get(name);
-    if (call === undefined) throw new ScriptError(`nothing was asked for under the name ${name}`);
+    if (call === undefined) throw new ScriptError(`no call is named ${name}`);
     return call;
   }
 

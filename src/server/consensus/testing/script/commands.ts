@@ -38,7 +38,7 @@ const time: readonly Command<ScriptedCluster>[] = [
     detail: "nothing",
     run: (cluster, slots) => {
       for (let tries = 0; cluster.engine(slots.member()).status.role !== "leader"; tries++) {
-        if (tries > 5) throw new ScriptError(`member ${slots.member()} does not win an election`);
+        if (tries > 5) throw new ScriptError(`member ${slots.member()} did not win an election`);
         cluster.timeOut(slots.member());
       }
     },
@@ -322,11 +322,12 @@ function parseChange(text: string): MembershipChange {
   const set: { id: MemberId; role: "voter" | "learner" }[] = [];
   const remove: MemberId[] = [];
   for (const item of text.split(", ")) {
-    const match = /^(?<what>add voter|add learner|promote|demote|remove) (?<id>[1-9]\d*)$/.exec(item);
-    if (match?.groups === undefined) throw new ScriptError(`"${item}" is no change: add voter 4, promote 4, remove 3`);
-    const { what, id = "" } = match.groups;
-    if (what === "remove") remove.push(BigInt(id));
-    else set.push({ id: BigInt(id), role: what === "add voter" || what === "promote" ? "voter" : "learner" });
+    const match = /^(?<action>add voter|add learner|promote|demote|remove) (?<id>[1-9]\d*)$/.exec(item);
+    if (match?.groups === undefined)
+      throw new ScriptError(`"${item}" is not a membership change; examples: add voter 4, promote 4, remove 3`);
+    const { action, id = "" } = match.groups;
+    if (action === "remove") remove.push(BigInt(id));
+    else set.push({ id: BigInt(id), role: action === "add voter" || action === "promote" ? "voter" : "learner" });
   }
   return { set, remove };
 }

@@ -25,7 +25,7 @@ const leaders = (cluster: ScriptedCluster): MemberId[] =>
 const peer = (cluster: ScriptedCluster, slots: Slots) => {
   const progress = cluster.engine(slots.member()).status.peers.get(slots.member("peer"));
   if (progress === undefined)
-    throw new ExpectationFailed(`member ${slots.member()} does not keep track of ${slots.member("peer")}`);
+    throw new ExpectationFailed(`member ${slots.member()} does not track the progress of ${slots.member("peer")}`);
   return progress;
 };
 
@@ -130,7 +130,7 @@ const calls: readonly Command<ScriptedCluster>[] = [
     description: "These proposals took effect.",
     run: (cluster, slots) => {
       for (const name of slots.names())
-        expectEqual(cluster, cluster.clients.outcomeOf(name), "committed", `the fate of ${name}`);
+        expectEqual(cluster, cluster.clients.outcomeOf(name), "committed", `the outcome of ${name}`);
     },
   },
   {
@@ -138,7 +138,7 @@ const calls: readonly Command<ScriptedCluster>[] = [
     description: "Nothing is committed in their place: they may take effect, or never.",
     run: (cluster, slots) => {
       for (const name of slots.names())
-        expectEqual(cluster, cluster.clients.outcomeOf(name), "open", `the fate of ${name}`);
+        expectEqual(cluster, cluster.clients.outcomeOf(name), "open", `the outcome of ${name}`);
     },
   },
   {
@@ -146,7 +146,7 @@ const calls: readonly Command<ScriptedCluster>[] = [
     description: "Something else is committed in their place.",
     run: (cluster, slots) => {
       for (const name of slots.names())
-        expectEqual(cluster, cluster.clients.outcomeOf(name), "lost", `the fate of ${name}`);
+        expectEqual(cluster, cluster.clients.outcomeOf(name), "lost", `the outcome of ${name}`);
     },
   },
   {
@@ -169,14 +169,14 @@ const calls: readonly Command<ScriptedCluster>[] = [
     pattern: "{name} answers {value:name}",
     description: "The read was answered with this value; `nothing` if none was put.",
     run: (cluster, slots) =>
-      expectEqual(cluster, cluster.clients.byName(slots.text("name")).result, slots.text("value"), "the answer"),
+      expectEqual(cluster, cluster.clients.byName(slots.text("name")).result, slots.text("value"), "the read result"),
   },
   {
     pattern: "{name} waits",
     description: "The read is neither answered nor refused.",
     run: (cluster, slots) => {
       const { result, refused } = cluster.clients.byName(slots.text("name"));
-      expectEqual(cluster, result ?? refused, null, `the answer to ${slots.text("name")}`);
+      expectEqual(cluster, result ?? refused, null, `the result of ${slots.text("name")}`);
     },
   },
   {
@@ -227,7 +227,7 @@ const logs: readonly Command<ScriptedCluster>[] = [
         cluster,
         cluster.engine(slots.member()).status.firstIndex,
         slots.number(),
-        `the begin of ${slots.member()}'s log`,
+        `the first index of ${slots.member()}'s log`,
       ),
   },
   {
@@ -238,7 +238,7 @@ const logs: readonly Command<ScriptedCluster>[] = [
         cluster,
         cluster.engine(slots.member()).status.durableIndex,
         slots.number(),
-        `durable on ${slots.member()}`,
+        `the durable index of ${slots.member()}`,
       ),
   },
   {
@@ -252,19 +252,18 @@ const logs: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "{member} knows {peer:member} at {count}",
     description: "Up to there the leader knows its peer to hold its log durably.",
-    run: (cluster, slots) =>
-      expectEqual(cluster, peer(cluster, slots).match, slots.number(), "what it knows of its peer"),
+    run: (cluster, slots) => expectEqual(cluster, peer(cluster, slots).match, slots.number(), "the peer's match index"),
   },
   {
     pattern: "{member} keeps {peer:member} in {name}",
     description: "How the leader sends to its peer: `probe`, `replicate`, `snapshot`.",
     run: (cluster, slots) =>
-      expectEqual(cluster, peer(cluster, slots).state, slots.text("name"), "how it sends to its peer"),
+      expectEqual(cluster, peer(cluster, slots).state, slots.text("name"), "the peer's progress state"),
   },
   {
     pattern: "{member} misses data of {peer:member}",
     description: "The leader noticed that the peer came back with less than it had acknowledged.",
-    run: (cluster, slots) => expectEqual(cluster, peer(cluster, slots).lostData, true, "data missing"),
+    run: (cluster, slots) => expectEqual(cluster, peer(cluster, slots).lostData, true, "the peer's lostData flag"),
   },
   {
     pattern: "all agree",

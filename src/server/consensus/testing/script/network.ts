@@ -61,7 +61,7 @@ export class Network {
   /** Ends the holding that was begun with the same words. */
   stopHolding(filter: Filter): void {
     const at = this.#holding.findIndex((each) => sameFilter(each, filter));
-    if (at < 0) throw new ScriptError(`nothing is held with these words: ${describeFilter(filter)}`);
+    if (at < 0) throw new ScriptError(`no hold matches this filter: ${describeFilter(filter)}`);
     this.#holding.splice(at, 1);
   }
 
@@ -90,7 +90,7 @@ export class Network {
     if (found.length > 0) return found;
     const list = this.held.map(({ from, to, text }) => `    ${from} -> ${to} ${text}`).join("\n");
     throw new ScriptError(
-      `no ${describeFilter(filter)} is held${list === "" ? ": nothing is" : `. These are:\n${list}`}`,
+      `no ${describeFilter(filter)} is held${list === "" ? ": there are no held messages" : `. Held messages:\n${list}`}`,
     );
   }
 

@@ -41,9 +41,6 @@ describe("commands", () => {
   });
 
   it("that do not exist are answered with the nearest ones", () => {
-    assert.throws(
-      () => commands.execute(null, "wait long"),
-      /no command reads like this: wait long\n.*\n {4}wait \{span\}$/,
-    );
+    assert.throws(() => commands.execute(null, "wait long"), /unknown command: wait long\n.*\n {4}wait \{span\}$/);
   });
 });

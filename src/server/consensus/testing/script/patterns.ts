@@ -133,7 +133,7 @@ export class Commands<Subject> {
       const slots = match(line);
       if (slots !== null) return { command, slots };
     }
-    throw new ScriptError(`no command reads like this: ${line}\n${this.#similar(line)}`);
+    throw new ScriptError(`unknown command: ${line}\n${this.#similar(line)}`);
   }
 
   #similar(line: string): string {
@@ -144,6 +144,6 @@ export class Commands<Subject> {
     });
     const near = ranked.filter(({ shared }) => shared > 0).sort((a, b) => b.shared - a.shared);
     const shown = (near.length > 0 ? near.slice(0, 6) : ranked).map(({ pattern }) => `    ${pattern}`);
-    return `The nearest ones, of those in src/server/consensus/scenarios/README.md:\n${shown.join("\n")}`;
+    return `Similar commands (see src/server/consensus/scenarios/README.md):\n${shown.join("\n")}`;
   }
 }

@@ -46,17 +46,20 @@ describe("a scenario that is played", () => {
   });
 
   it("fails where a step cannot be carried out, and says what to do", () => {
-    assert.match(run("elect 1") ?? "", /before anything else there must be a cluster/);
-    assert.match(run("engine zab") ?? "", /no engine zab: there are raft/);
-    assert.match(run("cluster 3 sheep") ?? "", /no command reads like this: 3 sheep/);
+    assert.match(run("elect 1") ?? "", /must create a cluster first/);
+    assert.match(run("engine zab") ?? "", /unknown engine zab, expected one of: raft/);
+    assert.match(run("cluster 3 sheep") ?? "", /unknown command: 3 sheep/);
     assert.match(run("cluster 3 learners") ?? "", /a cluster needs voters/);
     assert.match(run("cluster 1 voter", "crash 4") ?? "", /there is no member 4, only 1/);
     assert.match(run("cluster 1 voter", "start 1") ?? "", /member 1 is running/);
-    assert.match(run("cluster 1 voter", "crash 1 keeping 2 writes") ?? "", /has 0 writes under way, not 2/);
-    assert.match(run("cluster 3 voters", "deliver 1 -> 2") ?? "", /no message 1 -> 2 is held: nothing is/);
-    assert.match(run("cluster 3 voters", "stop holding 1 -> 2") ?? "", /nothing is held with these words/);
-    assert.match(run("cluster 3 voters", "expect x committed") ?? "", /nothing was asked for under the name x/);
-    assert.match(run("cluster 2 voters", "crash 2", "elect 1") ?? "", /member 1 does not win an election/);
+    assert.match(run("cluster 1 voter", "crash 1 keeping 2 writes") ?? "", /has 0 writes in flight, not 2/);
+    assert.match(
+      run("cluster 3 voters", "deliver 1 -> 2") ?? "",
+      /no message 1 -> 2 is held: there are no held messages/,
+    );
+    assert.match(run("cluster 3 voters", "stop holding 1 -> 2") ?? "", /no hold matches this filter/);
+    assert.match(run("cluster 3 voters", "expect x committed") ?? "", /no call is named x/);
+    assert.match(run("cluster 2 voters", "crash 2", "elect 1") ?? "", /member 1 did not win an election/);
   });
 
   it("holds, drops, copies and delivers single messages, oldest or newest first", () => {

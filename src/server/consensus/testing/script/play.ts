@@ -62,7 +62,7 @@ class Player {
     if (engine !== undefined) {
       const format = formats.get(engine);
       if (format === undefined)
-        throw new ScriptError(`no engine ${engine}: there are ${[...formats.keys()].join(", ")}`);
+        throw new ScriptError(`unknown engine ${engine}, expected one of: ${[...formats.keys()].join(", ")}`);
       this.#format = format;
       return [];
     }
@@ -73,7 +73,8 @@ class Player {
       return [];
     }
     const cluster = this.#cluster;
-    if (cluster === null) throw new ScriptError("before anything else there must be a cluster: cluster 3 voters");
+    if (cluster === null)
+      throw new ScriptError("a scenario must create a cluster first, for example: cluster 3 voters");
     const statement = /^expect (?<statement>.+)$/.exec(line)?.groups?.["statement"];
     if (statement === undefined) return runCommand(cluster, line);
     expectations.execute(cluster, statement);

@@ -39,9 +39,12 @@ describe("a scenario file", () => {
   it("is refused without a title, a number, a source or a reason, and with output that belongs to no step", () => {
     const without = (line: number): string => header.filter((_, i) => i !== line).join("\n");
     assert.throws(() => parseScenario(""), /begins with its title/);
-    assert.throws(() => parseScenario(without(2)), /"Title": the head must have a line "# scenario 2, 5"/);
+    assert.throws(() => parseScenario(without(2)), /"Title": the header must have a line "# scenario 2, 5"/);
     assert.throws(() => parseScenario(header.slice(0, 3).join("\n")), /must have a line "# source/);
-    assert.throws(() => parseScenario(header.slice(0, 5).join("\n")), /must say what goes wrong/);
+    assert.throws(
+      () => parseScenario(header.slice(0, 5).join("\n")),
+      /must describe how an incorrect implementation fails/,
+    );
     assert.throws(() => parseScenario(`${header.join("\n")}\n\n> lost`), /line 10: recorded output without a step/);
   });
 });

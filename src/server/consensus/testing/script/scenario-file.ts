@@ -76,16 +76,18 @@ function parseHeader(parts: readonly (Step | Prose)[]): Omit<Scenario, "parts"> 
   if (title === "") throw new ScriptError("line 1: a scenario begins with its title in a comment: # Title");
   const numbersLine = rest.find((line) => /^scenario\s/.test(line));
   if (numbersLine === undefined || !/^scenario\s+\d+(, \d+)*$/.test(numbersLine)) {
-    throw new ScriptError(`"${title}": the head must have a line "# scenario 2, 5" with the scenario's numbers`);
+    throw new ScriptError(`"${title}": the header must have a line "# scenario 2, 5" with the scenario's numbers`);
   }
   const sourceAt = rest.findIndex((line) => /^source\s/.test(line));
-  if (sourceAt < 0) throw new ScriptError(`"${title}": the head must have a line "# source ..."`);
+  if (sourceAt < 0) throw new ScriptError(`"${title}": the header must have a line "# source ..."`);
   const source = [(rest[sourceAt] as string).replace(/^source\s+/, "")];
   let at = sourceAt + 1;
   while (rest[at]?.startsWith(" ") === true) source.push((rest[at++] as string).trim());
   const description = rest.slice(at).join("\n").trim();
   if (description === "") {
-    throw new ScriptError(`"${title}": after the source, the head must say what goes wrong in a wrong implementation`);
+    throw new ScriptError(
+      `"${title}": after the source, the header must describe how an incorrect implementation fails`,
+    );
   }
   const numbers = (numbersLine.match(/\d+/g) ?? []).map(Number);
   return { title, numbers, source: source.join(" "), description };

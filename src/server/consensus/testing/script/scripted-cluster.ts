@@ -109,7 +109,7 @@ export class ScriptedCluster {
   /** Lets everything happen that needs no time. */
   settle(): void {
     for (let events = 0; this.#work.length > 0; events++) {
-      if (events > maxEvents) throw new ScriptError(`${maxEvents} events, and they do not come to rest`);
+      if (events > maxEvents) throw new ScriptError(`the cluster did not settle after ${maxEvents} events`);
       (this.#work.shift() as () => void)();
     }
   }
@@ -145,7 +145,7 @@ export class ScriptedCluster {
     this.#acted = false;
     while (!this.#acted) {
       this.time += tickMs;
-      if (this.time > end) throw new ScriptError(`member ${id} does nothing for ${maxTimeoutWaitMs} ms`);
+      if (this.time > end) throw new ScriptError(`member ${id} did nothing for ${maxTimeoutWaitMs} ms`);
       this.feed(id, { type: "tick" });
     }
     this.settle();
@@ -189,7 +189,7 @@ export class ScriptedCluster {
     this.engine(id);
     const { inFlight } = member.disk;
     if (keeping > inFlight.length)
-      throw new ScriptError(`member ${id} has ${inFlight.length} writes under way, not ${keeping}`);
+      throw new ScriptError(`member ${id} has ${inFlight.length} writes in flight, not ${keeping}`);
     member.stop(keeping);
     this.clients.dropPendingReads(id);
   }
@@ -219,7 +219,7 @@ export class ScriptedCluster {
   sync(id: MemberId, count: number = Number.POSITIVE_INFINITY): void {
     const { inFlight } = this.member(id).disk;
     if (count !== Number.POSITIVE_INFINITY && count > inFlight.length)
-      throw new ScriptError(`member ${id} has ${inFlight.length} writes under way, not ${count}`);
+      throw new ScriptError(`member ${id} has ${inFlight.length} writes in flight, not ${count}`);
     const last = inFlight[Math.min(count, inFlight.length) - 1];
     if (last !== undefined) this.feed(id, { type: "durable", write: last.number });
   }

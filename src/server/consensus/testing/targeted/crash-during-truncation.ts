@@ -5,7 +5,7 @@
  */
 import type { ScenarioContext } from "../scenario-context.ts";
 
-export function tornReturn(context: ScenarioContext): void {
+export function crashDuringTruncation(context: ScenarioContext): void {
   const { random, cluster } = context;
   const old = context.stabilize();
   if (old === 0n) return;

@@ -7,7 +7,7 @@
 import { isInCategory } from "../message-parts.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
 
-export function lateAnswers(context: ScenarioContext): void {
+export function delayedHeartbeats(context: ScenarioContext): void {
   const { random, cluster } = context;
   const leader = context.stabilize();
   if (leader === 0n) return;
@@ -21,7 +21,7 @@ export function lateAnswers(context: ScenarioContext): void {
   const acknowledgements = random.chance(0.3);
   let deposed = false;
   const isResponse = (type: string): boolean =>
-    isInCategory("heartbeatAnswer", type) || (acknowledgements && isInCategory("acknowledgement", type));
+    isInCategory("heartbeatResponse", type) || (acknowledgements && isInCategory("acknowledgement", type));
   cluster.network.extraDelayMs = (from, to, { type }) =>
     to === leader && late.includes(from) && isResponse(type) ? delayMs : 0;
   // Of what follows it hears nothing but such answers.

@@ -3,7 +3,7 @@ import type { MemberId } from "../../../../environment.ts";
 import type { MemberRole, MembershipChange } from "../../membership.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
 
-export function hastyChanges(context: ScenarioContext): void {
+export function earlyReconfiguration(context: ScenarioContext): void {
   const { random, cluster } = context;
   const rounds = 1 + random.below(3);
   for (let round = 0; round < rounds; round++) {

@@ -4,7 +4,7 @@
  */
 import type { ScenarioContext } from "../scenario-context.ts";
 
-export function forgottenPromises(context: ScenarioContext): void {
+export function leaseAfterRestart(context: ScenarioContext): void {
   const { random, cluster } = context;
   const leader = context.stabilize();
   if (leader === 0n) return;

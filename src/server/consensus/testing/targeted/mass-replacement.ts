@@ -5,7 +5,7 @@
 import type { MemberId } from "../../../../environment.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
 
-export function changeOfGuard(context: ScenarioContext): void {
+export function massReplacement(context: ScenarioContext): void {
   const { random, cluster } = context;
   const leader = context.stabilize();
   if (leader === 0n) return;

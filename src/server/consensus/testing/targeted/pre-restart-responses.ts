@@ -5,7 +5,7 @@
 import { isInCategory } from "../message-parts.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
 
-export function echoes(context: ScenarioContext): void {
+export function preRestartResponses(context: ScenarioContext): void {
   const { random, cluster } = context;
   const leader = context.stabilize();
   if (leader === 0n) return;

@@ -4,7 +4,7 @@
  */
 import type { ScenarioContext } from "../scenario-context.ts";
 
-export function unawareLeader(context: ScenarioContext): void {
+export function staleLeader(context: ScenarioContext): void {
   const { random, cluster } = context;
   const { leader } = cluster;
   if (leader === 0n) return;

@@ -47,7 +47,7 @@ class Group {
   /** Its disk is empty when it comes back. */
   wipeDisk(id: MemberId): void {
     const start = { state: null, snapshot: null, entries: [], untrusted: true };
-    this.member(id).loss = "shows";
+    this.member(id).loss = "detectable";
     this.property.starting(this.member(id), start);
     this.member(id).start(2, start, new FakeEngine(id, 2, start), options(id));
   }
@@ -59,7 +59,7 @@ class Group {
 
 describe("committed by adoption", () => {
   it("those who hold an entry and have not adopted its epoch are no quorum", () => {
-    assertViolation("committed by adoption", /entry 2 in epoch 2, held and the epoch adopted by 1: no quorum/, () =>
+    assertViolation("committed by adoption", /entry 2 in epoch 2 without a quorum: .* adopted only by 1/, () =>
       new Group(1n).commit(),
     );
   });

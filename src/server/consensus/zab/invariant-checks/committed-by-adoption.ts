@@ -44,11 +44,11 @@ export class CommittedByAdoption implements Property {
     };
     if (isCommitQuorum(before.membership, options, counts) || isCommitQuorum(now.membership, options, counts)) return;
     const ids = [...new Set([...before.membership.voters, ...before.membership.outgoing])].filter(counts);
-    const adopterList = ids.length === 0 ? "nobody" : ids.map((id) => id.toString(16)).join(",");
+    const adopterList = ids.length === 0 ? "no member" : ids.map((id) => id.toString(16)).join(",");
     violated(
       this,
       member,
-      `commits entry ${to} in epoch ${epoch}, held and the epoch adopted by ${adopterList}: no quorum`,
+      `commits entry ${to} in epoch ${epoch} without a quorum: the entry is stored and the epoch adopted only by ${adopterList}`,
       {
         index: to,
         entryEpoch,

@@ -10,7 +10,7 @@ export class GlobalPrimaryOrder extends Deliveries implements Property {
 
   protected override checkDelivery(member: ObservedMember, entry: Entry, before: Position): void {
     if (entry.epoch >= before.epoch) return;
-    violated(this, member, `delivers ${formatZxid(entry)} behind ${formatZxid(before)}, of a later epoch`, {
+    violated(this, member, `delivers ${formatZxid(entry)} after ${formatZxid(before)}, which has a later epoch`, {
       index: entry.index,
     });
   }

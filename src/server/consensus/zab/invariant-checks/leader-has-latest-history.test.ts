@@ -57,14 +57,14 @@ describe("a leader knows most", () => {
 
   it("one of a bare quorum had an entry more", () => {
     const group = new Group().start(1n, entries.slice(0, 1)).start(2n, entries);
-    assertViolation("a leader knows most", /epoch 3 .* 2 had epoch 2, last entry 3 of epoch 2/, () =>
+    assertViolation("leader has latest history", /epoch 3 .* 2 had epoch 2, last entry 3 of epoch 2/, () =>
       group.lead(1n, 2n),
     );
   });
 
   it("who adopted the last leader's history knows more than who only has the longer one", () => {
     const group = new Group().start(1n, entries, false).start(2n, []);
-    assertViolation("a leader knows most", /2 had epoch 2/, () => group.lead(1n, 2n));
+    assertViolation("leader has latest history", /2 had epoch 2/, () => group.lead(1n, 2n));
   });
 
   it("a quorum without that one is enough", () => {

@@ -18,7 +18,7 @@ interface Acceptance {
  * one of them. It fails as soon as such a leader is there; others need an entry that was committed and is dropped.
  */
 export class LeaderHasLatestHistory implements Property {
-  readonly name = "a leader knows most";
+  readonly name = "leader has latest history";
   readonly source = "Zab (DSN 2011) §V, phase 1; Zab.tla LeaderProcessACKEPOCH; ZooKeeper Leader.waitForEpochAck";
   /** By epoch, then by member. */
   readonly #accepted = new Map<number, Map<MemberId, Acceptance>>();
@@ -48,7 +48,7 @@ export class LeaderHasLatestHistory implements Property {
     violated(
       this,
       member,
-      `leads epoch ${now.epoch} from ${describeHistory(own)}, and those who accepted it knew more: ${details}`,
+      `leads epoch ${now.epoch} from ${describeHistory(own)}, but members that accepted it had a later history: ${details}`,
     );
   }
 }

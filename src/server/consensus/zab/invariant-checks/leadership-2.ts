@@ -23,7 +23,7 @@ export class Leadership2 implements Property {
     const known = this.#leaders.get(epoch);
     if (known === undefined) this.#leaders.set(epoch, member.id);
     else if (known !== member.id) {
-      violated(this, member, `brings others to its history in epoch ${epoch}, as member ${known.toString(16)} did`, {
+      violated(this, member, `starts synchronisation in epoch ${epoch}, as member ${known.toString(16)} did`, {
         other: known,
       });
     }

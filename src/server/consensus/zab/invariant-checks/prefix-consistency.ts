@@ -30,7 +30,7 @@ export class PrefixConsistency implements Property {
     const known = this.#committed[index];
     if (known === undefined) this.#committed[index] = current;
     else if (known.epoch !== current.epoch || known.fingerprint !== current.fingerprint) {
-      violated(this, member, `holds another entry ${index} of epoch ${current.epoch} for committed than others do`, {
+      violated(this, member, `committed a different entry ${index} (epoch ${current.epoch}) than another member`, {
         index,
         knownEpoch: known.epoch,
       });

@@ -128,13 +128,13 @@ describe("the ten properties of Zab's specification", () => {
   it("should not be triggered: another transaction by a zxid, a hole, a part that is another's", () => {
     const twice = new FakeGroup();
     twice.lead(1n, 2, [command(2, 2, "a")]);
-    assertViolation("should not be triggered", /was another/, () =>
+    assertViolation("should not be triggered", /reuses a zxid/, () =>
       twice.append(2n, [command(2, 2, "b")], { role: "leader", epoch: 2, leader: 2n }),
     );
     const hole = new FakeGroup();
     hole.lead(1n, 2, [command(2, 2)]);
     hole.append(2n, [command(1, 2), command(1, 3), command(1, 4)]);
-    assertViolation("should not be triggered", /not the next/, () =>
+    assertViolation("should not be triggered", /leaves a gap/, () =>
       hole.append(2n, [command(2, 5)], { role: "leader", epoch: 2, leader: 2n }),
     );
     const wrongRole = new FakeGroup();
@@ -166,7 +166,7 @@ describe("the ten properties of Zab's specification", () => {
     const fakes = new FakeGroup();
     fakes.append(1n, [command(2, 2, "a")], { commit: 2 });
     fakes.append(2n, [command(2, 2, "b")]);
-    assertViolation("prefix consistency", /another entry 2/, () => fakes.step(2n, { commit: 2 }));
+    assertViolation("prefix consistency", /a different entry 2/, () => fakes.step(2n, { commit: 2 }));
   });
 
   it("integrity: what nobody proposed is delivered", () => {
@@ -192,7 +192,7 @@ describe("the ten properties of Zab's specification", () => {
     fakes.deliver(1n, genesisEntry, command(2, 2), command(2, 3));
     const [, , , , , , order] = fakes.properties;
     assert.equal(order?.name, "total order");
-    assertViolation("total order", /delivers 2\/3 behind 1\/1; another delivered it behind 2\/2/, () =>
+    assertViolation("total order", /delivers 2\/3 after 1\/1; another member delivered it after 2\/2/, () =>
       fakes.deliver(2n, genesisEntry, command(2, 3)),
     );
   });
@@ -209,7 +209,7 @@ describe("the ten properties of Zab's specification", () => {
     const fakes = new FakeGroup();
     fakes.lead(1n, 2, [command(2, 3)]);
     fakes.lead(2n, 3, [command(3, 2)]);
-    assertViolation("global primary order", /delivers 2\/3 behind 3\/2/, () =>
+    assertViolation("global primary order", /delivers 2\/3 after 3\/2/, () =>
       fakes.deliver(1n, genesisEntry, command(3, 2), command(2, 3)),
     );
   });

@@ -37,7 +37,7 @@ export class ShouldNotBeTriggered implements Property {
     for (let index = Math.max(before.lastIndex + 1, now.firstIndex); index <= now.lastIndex; index++) {
       const entry = engine.entryAt(index);
       if (entry === null || this.#proposals.add(entry)) continue;
-      violated(this, member, `proposes entry ${index} of epoch ${entry.epoch}, which is not the next or was another`, {
+      violated(this, member, `proposes entry ${index} of epoch ${entry.epoch}, which leaves a gap or reuses a zxid`, {
         index,
       });
     }

@@ -17,7 +17,7 @@ export class TotalOrder extends Deliveries implements Property {
       violated(
         this,
         member,
-        `delivers ${formatZxid(entry)} behind ${formatZxid(before)}; another delivered it behind ${formatZxid(known)}`,
+        `delivers ${formatZxid(entry)} after ${formatZxid(before)}; another member delivered it after ${formatZxid(known)}`,
         {
           index: entry.index,
         },

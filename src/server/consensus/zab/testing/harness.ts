@@ -140,7 +140,7 @@ export class ZabHarness {
       const effects = this.tick(25);
       if (this.engine.status.role !== "follower") return effects;
     }
-    throw new Error("it does not look for a leader");
+    throw new Error("the member did not start an election");
   }
 
   /** A peer looks, too, and votes. */

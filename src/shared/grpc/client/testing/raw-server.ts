@@ -110,7 +110,7 @@ export class RawServer {
   /** What came on a stream. */
   request(stream: number): RawResponse {
     const request = this.requests.get(stream);
-    assert.ok(request !== undefined, `stream ${stream} was not begun`);
+    assert.ok(request !== undefined, `stream ${stream} was not opened`);
     return request;
   }
 
@@ -202,8 +202,8 @@ export class RawServer {
 
   #openRequest(stream: number): RawResponse {
     const request = this.request(stream);
-    assert.equal(request.isEnded, false, `a frame behind the end of stream ${stream}`);
-    assert.equal(request.reset, null, `a frame behind the reset of stream ${stream}`);
+    assert.equal(request.isEnded, false, `a frame after the end of stream ${stream}`);
+    assert.equal(request.reset, null, `a frame after the reset of stream ${stream}`);
     return request;
   }
 }

@@ -20,19 +20,19 @@ export class CallRecorder implements CallEvents {
   onMessage: () => void = () => undefined;
 
   message(bytes: Uint8Array): void {
-    assert.ok(!this.isEnded, "a message behind the end");
+    assert.ok(!this.isEnded, "a message arrived after the call ended");
     this.messages.push(text(bytes));
     this.onMessage();
   }
 
   ended(status: number, statusText: string): void {
-    assert.ok(!this.isEnded, "it ended twice");
+    assert.ok(!this.isEnded, "the call ended twice");
     this.status = status;
     this.text = statusText;
   }
 
   failed(fault: CallFault): void {
-    assert.ok(!this.isEnded, "it ended twice");
+    assert.ok(!this.isEnded, "the call ended twice");
     this.fault = fault;
   }
 
@@ -44,7 +44,7 @@ export class CallRecorder implements CallEvents {
   get outcome(): string {
     const { fault, status } = this;
     if (fault !== null) return `${fault.reason}, ${fault.mayHaveArrived ? "may have arrived" : "not arrived"}`;
-    return status === null ? "under way" : `status ${status}`;
+    return status === null ? "in flight" : `status ${status}`;
   }
 }
 

@@ -71,7 +71,7 @@ function writeString(bytes: number[], text: string, huffman: boolean): void {
 export function huffmanEncode(octets: readonly number[]): number[] {
   let bits = octets.map((octet) => {
     const code = codes[octet];
-    if (code === undefined) throw new Error(`${octet} is no octet`);
+    if (code === undefined) throw new Error(`${octet} is not an octet`);
     return code.bits.toString(2).padStart(code.length, "0");
   });
   const length = bits.reduce((sum, code) => sum + code.length, 0);

@@ -8,7 +8,7 @@ import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { violation } from "../describe.ts";
 import { groupBy, holdingTable, holdingText } from "./describe.ts";
 
-const NAME = "holders are told in time";
+const NAME = "abort before handover";
 
 export const abortBeforeHandover: RecipeChecker = {
   name: NAME,
@@ -25,16 +25,17 @@ export function findLateAbort(
   const lifetimes = groupBy(lifetimesUnder(reference, ""), ({ key }) => key);
   for (const holding of holdings) {
     const { key, fence, granted, heldWhenGranted, ended, clockStopped } = holding;
-    if (!heldWhenGranted) return violation(property, `${holdingText(holding)} was given what it held no longer`);
+    if (!heldWhenGranted)
+      return violation(property, `${holdingText(holding)} had already lost it when the acquisition returned`);
     const lifetime = lifetimes.get(key)?.find(({ created }) => created.revision === fence);
     if (lifetime === undefined) {
-      const sentence = `${holdingText(holding)} has a fence at which the log has no creation of its key ${key}`;
+      const sentence = `${holdingText(holding)} has a fencing token at which the log does not create its key ${key}`;
       return violation(property, sentence);
     }
     if (lifetime.deleted === null || clockStopped) continue;
     const { revision, moment } = lifetime.deleted;
     if (ended !== null && ended.at <= moment.at) continue;
-    const when = moment.order < granted.order ? "before it was let in" : "before it was told";
+    const when = moment.order < granted.order ? "before the acquisition returned" : "before the holder was notified";
     const sentence = `the key of ${holdingText(holding)} was deleted at revision ${revision}, ${moment.at} ms, ${when}`;
     return violation(property, sentence, holdingTable([holding]));
   }

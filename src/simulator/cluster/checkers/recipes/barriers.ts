@@ -22,7 +22,7 @@ function checkWaits({ waits }: RecipeHistory, reference: ReferenceHistory): Viol
     if (wait.openWith === null ? wasAbsent(wait, reference) : wasSet(wait, reference)) continue;
     const { program, key, began, passed } = wait;
     const when = `from ${began.at} ms on and passed at ${passed.at} ms`;
-    return violation(NAME, `${program} waited at ${key} ${when}, and it was not open meanwhile`);
+    return violation(NAME, `${program} waited at ${key} ${when}, but it was never open during the wait`);
   }
   return null;
 }
@@ -50,7 +50,7 @@ function checkRounds({ holdings }: RecipeHistory, reference: ReferenceHistory): 
         ({ created: { revision, moment } }) =>
           revision >= entry.fence && moment.order < entry.granted.order && countAt(lifetimes, revision) >= PARTIES,
       );
-      if (!met) return violation(NAME, `${holdingText(entry)} was let go on before ${PARTIES} had come`);
+      if (!met) return violation(NAME, `${holdingText(entry)} passed before ${PARTIES} parties had arrived`);
     }
   }
   return null;

@@ -3,7 +3,7 @@ import type { Holding } from "../../recipes/history.ts";
 import { alignedTable } from "../describe.ts";
 
 export function holdingText({ program, resource, fence }: Holding): string {
-  return `${program}, which was let into ${resource} with the fence ${fence},`;
+  return `${program}, which acquired ${resource} with fencing token ${fence},`;
 }
 
 export function holdingTable(holdings: readonly Holding[]): string[] {
@@ -13,8 +13,8 @@ export function holdingTable(holdings: readonly Holding[]): string[] {
       resource,
       `fence ${fence}`,
       `from ${granted.at.toFixed(3)} ms`,
-      ended === null ? "holds still" : `until ${ended.at.toFixed(3)} ms`,
-      clockStopped ? "its clock stood still" : "",
+      ended === null ? "still held" : `until ${ended.at.toFixed(3)} ms`,
+      clockStopped ? "its clock was stopped" : "",
     ]),
   );
 }

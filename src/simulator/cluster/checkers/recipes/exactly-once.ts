@@ -36,7 +36,7 @@ function checkSum(key: string, changes: readonly Change[], reference: ReferenceH
   }
   const [unexpected] = times.keys();
   if (unexpected !== undefined)
-    return violation(NAME, `${quoted(key)} has the change ${unexpected}, which nobody made`);
+    return violation(NAME, `${quoted(key)} contains change ${unexpected}, which no client made`);
   return null;
 }
 
@@ -46,12 +46,13 @@ function checkOrder(key: string, changes: readonly Change[]): Violation | null {
     .map((change) => ({ change, included: new Set(countChanges(key, change.reported ?? "").keys()) }))
     .sort((a, b) => a.included.size - b.included.size);
   for (const [at, { change, included }] of results.entries()) {
-    if (!included.has(change.sequence)) return violation(NAME, `${changeText(change)} was told a value without it`);
+    if (!included.has(change.sequence))
+      return violation(NAME, `${changeText(change)} returned a value that does not include it`);
     const before = results[at - 1];
     if (before === undefined) continue;
     const missing = [...before.included].find((token) => !included.has(token));
     if (missing === undefined) continue;
-    const sentence = `${changeText(change)} and ${changeText(before.change)} were told values of which neither contains the other`;
+    const sentence = `${changeText(change)} and ${changeText(before.change)} returned values of which neither contains the other`;
     return violation(NAME, sentence, [`${missing} is in the second, not in the first`]);
   }
   const returned = changes
@@ -63,7 +64,7 @@ function checkOrder(key: string, changes: readonly Change[]): Violation | null {
       if (included.has(earlier.sequence)) continue;
       return violation(
         NAME,
-        `${changeText(change)} was told a value without ${changeText(earlier)}, which was over before`,
+        `${changeText(change)} returned a value without ${changeText(earlier)} which had completed earlier`,
       );
     }
   }

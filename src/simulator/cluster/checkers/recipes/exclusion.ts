@@ -28,7 +28,7 @@ export function findOverlap(property: string, holdings: readonly Holding[]): Vio
       const taken = conflicting.reduce((sum, { weight }) => sum + weight, holding.weight);
       const [first] = conflicting;
       if (taken > holding.limit && first !== undefined) {
-        const sentence = `${holdingText(holding)} is beside ${holdingText(first)} which holds it still`;
+        const sentence = `${holdingText(holding)} overlaps with ${holdingText(first)} which still holds it`;
         return violation(property, sentence, holdingTable([...conflicting, holding]));
       }
       held.push(holding);

@@ -9,7 +9,7 @@ import { existedAt, type KeyLifetime, lifetimesUnder } from "../../recipes/key-l
 import { violation } from "../describe.ts";
 import { holdingTable, holdingText } from "./describe.ts";
 
-const NAME = "nobody overtakes";
+const NAME = "FIFO fairness";
 /** What the value of a key in a semaphore's line begins with. */
 const PERMITS = /^[0-9]+/;
 
@@ -30,9 +30,9 @@ export const fairness: RecipeChecker = {
         if (wanted <= waitQueue.permits) continue;
       }
       const details = before.map(
-        ({ key, created, first }) => `before it: ${key}, come at ${created.revision}: "${first}"`,
+        ({ key, created, first }) => `ahead in the queue: ${key}, created at ${created.revision}: "${first}"`,
       );
-      const sentence = `${holdingText(holding)} has others before it`;
+      const sentence = `${holdingText(holding)} overtook earlier waiters`;
       return violation(NAME, sentence, [...holdingTable([holding]), ...details]);
     }
     return null;

@@ -19,13 +19,13 @@ export const fencedWrites: RecipeChecker = {
       for (const { holding, accepted, prompt, moment } of resourceWrites) {
         if (accepted) {
           if (superseded.has(holding) && last !== holding && last !== null) {
-            const sentence = `a write of ${holdingText(holding)} was taken after one of ${holdingText(last)}`;
+            const sentence = `a write of ${holdingText(holding)} was accepted after a write of ${holdingText(last)}`;
             return violation(NAME, sentence, holdingTable([holding, last]));
           }
           if (last !== null && last !== holding) superseded.add(last);
           last = holding;
         } else if (prompt && !holding.clockStopped) {
-          const sentence = `a write of ${holdingText(holding)} was refused at ${moment.at} ms, though it held`;
+          const sentence = `a write of ${holdingText(holding)} was refused at ${moment.at} ms, although it held the lock`;
           return violation(NAME, sentence, holdingTable(last === null ? [holding] : [last, holding]));
         }
       }

@@ -9,7 +9,7 @@ import type { RecipeChecker, RecipeHistory } from "../../recipes/history.ts";
 import { violation } from "../describe.ts";
 import { groupBy, holdingTable, holdingText } from "./describe.ts";
 
-const NAME = "fences grow";
+const NAME = "fencing tokens increase";
 
 export const fencingTokens: RecipeChecker = {
   name: NAME,
@@ -25,7 +25,7 @@ function checkHoldings({ holdings }: RecipeHistory): Violation | null {
       const { fence, ordered, clockStopped } = holding;
       if (seen.has(fence)) {
         const both = resourceHoldings.filter((other) => other.fence === fence);
-        return violation(NAME, `${holdingText(holding)} is not the only one with it`, holdingTable(both));
+        return violation(NAME, `${holdingText(holding)} shares that token with another holder`, holdingTable(both));
       }
       seen.add(fence);
       if (highest !== undefined && ordered && !clockStopped && fence < highest.fence) {
@@ -43,7 +43,7 @@ function checkLeaders({ leaders }: RecipeHistory): Violation | null {
     let highest = 0;
     for (const { election, observer, fence } of seen) {
       if (fence !== 0 && fence < highest) {
-        return violation(NAME, `${observer} was told of leader ${fence} of election ${election} after ${highest}`);
+        return violation(NAME, `${observer} observed leader ${fence} of election ${election} after ${highest}`);
       }
       highest = Math.max(highest, fence);
     }

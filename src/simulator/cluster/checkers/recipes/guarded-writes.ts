@@ -20,10 +20,12 @@ export const guardedWrites: RecipeChecker = {
         const lifetime = lifetimes.get(key)?.find(({ created }) => created.revision === fence);
         if (lifetime !== undefined && (lifetime.deleted === null || lifetime.deleted.revision > revision)) continue;
         const reason =
-          lifetime?.deleted === undefined ? "never was" : `was gone since ${lifetime.deleted?.revision ?? 0}`;
+          lifetime?.deleted === undefined
+            ? "never existed"
+            : `was deleted at revision ${lifetime.deleted?.revision ?? 0}`;
         return violation(
           NAME,
-          `${kv.key} was written at ${revision} in the name of ${key} with ${fence}, which ${reason}`,
+          `${kv.key} was written at ${revision} under the guard of ${key} with fencing token ${fence}, which ${reason}`,
         );
       }
     }

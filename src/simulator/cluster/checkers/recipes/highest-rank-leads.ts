@@ -3,7 +3,7 @@ import type { RecipeChecker } from "../../recipes/history.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { violation } from "../describe.ts";
 
-const NAME = "the highest leads";
+const NAME = "the highest rank leads";
 const PREFIX = "election/";
 const LEADER_SUFFIX = "//office";
 const CANDIDATE_INFIX = "//candidate/";
@@ -25,7 +25,7 @@ export const highestRankLeads: RecipeChecker = {
           Number(first) > rank,
       );
       if (higher === undefined) continue;
-      const sentence = `${leader.key} was taken at ${revision} with ${rank}, though ${higher.key} stood with ${higher.first}`;
+      const sentence = `${leader.key} was acquired at ${revision} with rank ${rank}, although ${higher.key} had rank ${higher.first}`;
       return violation(NAME, sentence);
     }
     return null;

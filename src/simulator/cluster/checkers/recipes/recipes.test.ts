@@ -37,7 +37,7 @@ suite("checkers of recipes", () => {
     const builder = new RecipeHistoryBuilder();
     const first = builder.granted("p0.1", A, builder.put(A));
     builder.granted("p1.1", B, builder.put(B));
-    assert.match(check(exclusion, builder), /p1\.1, .* with the fence 3, is beside p0\.1/);
+    assert.match(check(exclusion, builder), /p1\.1, .* with fencing token 3, overlaps with p0\.1/);
     first.clockStopped = true;
     assert.equal(check(exclusion, builder), "nothing");
   });
@@ -61,29 +61,36 @@ suite("checkers of recipes", () => {
     const holding = builder.granted("p0.1", A, builder.put(A));
     builder.delete(A);
     builder.ended(holding);
-    assert.match(check(abortBeforeHandover, builder), /was deleted at revision 3, 3 ms, before it was told/);
+    assert.match(
+      check(abortBeforeHandover, builder),
+      /was deleted at revision 3, 3 ms, before the holder was notified/,
+    );
     const late = new RecipeHistoryBuilder();
     const fence = late.put(A);
     late.delete(A);
     late.granted("p0.1", A, fence);
-    assert.match(check(abortBeforeHandover, late), /before it was let in/);
+    assert.match(check(abortBeforeHandover, late), /before the acquisition returned/);
   });
 
   test("who overtakes is seen, by the line and by fences", () => {
     const builder = new RecipeHistoryBuilder();
     const before = builder.put(A);
     builder.granted("p1.1", B, builder.put(B));
-    assert.match(check(fairness, builder), /p1\.1.* has others before it/);
+    assert.match(check(fairness, builder), /p1\.1.* overtook earlier waiters/);
     const late = builder.granted("p0.1", A, before);
     assert.match(check(fencingTokens, builder), /p0\.1.* came after p1\.1/);
     late.clockStopped = true;
-    assert.equal(check(fencingTokens, builder), "nothing", "it heard old news");
+    assert.equal(
+      check(fencingTokens, builder),
+      "nothing",
+      "a holder whose clock was stopped may process a stale grant",
+    );
   });
 
   test("a leader that is told after a later one is seen", () => {
     const builder = new RecipeHistoryBuilder();
     for (const fence of [5, 0, 4]) builder.history.leaders.push({ election: "e", observer: "p0.1", fence });
-    assert.match(check(fencingTokens, builder), /was told of leader 4 of election e after 5/);
+    assert.match(check(fencingTokens, builder), /observed leader 4 of election e after 5/);
   });
 
   test("who looked and wrote at once is not refused", () => {
@@ -102,7 +109,7 @@ suite("checkers of recipes", () => {
     assert.equal(check(guardedWrites, builder), "nothing");
     builder.delete(A);
     builder.put("guarded/mutex m0", `${A} ${fence}`);
-    assert.match(check(guardedWrites, builder), /which was gone since 4/);
+    assert.match(check(guardedWrites, builder), /which was deleted at revision 4/);
   });
 
   test("adds that are lost, doubled, refused and made, or out of order are seen", () => {
@@ -141,7 +148,7 @@ suite("checkers of recipes", () => {
         builder.changed(0, "acknowledged", "1");
         builder.changed(1, "acknowledged", "4");
       }),
-      /neither contains the other|which was over before/,
+      /neither contains the other|which had completed earlier/,
     );
   });
 
@@ -165,7 +172,7 @@ suite("checkers of recipes", () => {
       });
     };
     wait();
-    assert.match(check(barriers, builder), /it was not open meanwhile/);
+    assert.match(check(barriers, builder), /it was never open during the wait/);
     builder.history.waits.length = 0;
     builder.delete("barrier/b0//closed");
     wait();
@@ -182,7 +189,7 @@ suite("checkers of recipes", () => {
     };
     const fence = builder.put("double-barrier/d//in/a.1");
     builder.granted("p0.1", "double-barrier/d//in/a.1", fence, overrides);
-    assert.match(check(barriers, builder), /was let go on before 2 had come/);
+    assert.match(check(barriers, builder), /passed before 2 parties had arrived/);
     builder.put("double-barrier/d//in/b.1");
     builder.history.holdings.length = 0;
     builder.granted("p0.1", "double-barrier/d//in/a.1", fence, overrides);
@@ -193,6 +200,6 @@ suite("checkers of recipes", () => {
     const builder = new RecipeHistoryBuilder();
     builder.put("election/e//candidate/a.1", "5");
     builder.put("election/e//office", "3 b.1 ");
-    assert.match(check(highestRankLeads, builder), /was taken at 3 with 3, though .* stood with 5/);
+    assert.match(check(highestRankLeads, builder), /was acquired at 3 with rank 3, although .* had rank 5/);
   });
 });

@@ -3,7 +3,7 @@ import type { RecipeChecker } from "../../recipes/history.ts";
 import { violation } from "../describe.ts";
 import { groupBy } from "./describe.ts";
 
-const NAME = "ids are given once";
+const NAME = "unique IDs";
 
 export const uniqueIds: RecipeChecker = {
   name: NAME,

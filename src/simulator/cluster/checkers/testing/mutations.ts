@@ -66,31 +66,31 @@ function withFirstKv(history: RandomHistory, random: SeededRandom, change: Parti
 /** In answers to calls. */
 export const responseMutations: Readonly<Record<string, Mutation>> = {
   "a value that was never written": (history, random) => withFirstKv(history, random, { value: "from nowhere" }),
-  "a version number that is too great": (history, random) => withFirstKv(history, random, { version: 1_000 }),
-  "a create revision of the past": (history, random) => withFirstKv(history, random, { createRevision: 1 }),
-  "a key that is not told": (history, random) => {
+  "a version number that is too high": (history, random) => withFirstKv(history, random, { version: 1_000 }),
+  "a create revision that is too low": (history, random) => withFirstKv(history, random, { createRevision: 1 }),
+  "a key missing from a response": (history, random) => {
     const call = pick(reads(history), random);
     if (call === null) return null;
     return withRange(history, call, (range) => ({ ...range, kvs: range.kvs.slice(1), count: range.count - 1 }));
   },
-  "a count that is too great": (history, random) => {
+  "a count that is too high": (history, random) => {
     const call = pick(reads(history), random);
     return call && withRange(history, call, (range) => ({ ...range, count: range.count + 1 }));
   },
-  "a revision given twice": (history, random) => {
+  "two writes with the same revision": (history, random) => {
     const [first, second] = successfulCalls(history, ({ outcome }) => hasChanged(outcome.result)).slice(
       random.below(5),
     );
     if (first === undefined || second === undefined) return null;
     return withResponse(history, second, { revision: first.outcome.revision });
   },
-  "a read of a revision long ago": (history, random) => {
+  "a read with a stale header revision": (history, random) => {
     const [first] = successfulCalls(history, () => true);
     const call = pick(reads(history).slice(-10), random);
     if (first === undefined || call === null || call.outcome.revision < first.outcome.revision + 10) return null;
     return withResponse(history, call, { revision: first.outcome.revision });
   },
-  "a deletion that deleted one key more": (history, random) => {
+  "a delete that reports one key too many": (history, random) => {
     const call = pick(
       successfulCalls(history, ({ outcome }) => outcome.result.type === "deleteRange"),
       random,
@@ -101,7 +101,7 @@ export const responseMutations: Readonly<Record<string, Mutation>> = {
       result: { type: "deleteRange", result: { ...result, deleted: result.deleted + 1 } },
     });
   },
-  "a transaction that went the other way": (history, random) => {
+  "a transaction that took the other branch": (history, random) => {
     const call = pick(
       successfulCalls(history, ({ request, outcome }) => {
         if (request.type !== "txn" || outcome.result.type !== "txn" || request.request.compare.length === 0)
@@ -116,7 +116,7 @@ export const responseMutations: Readonly<Record<string, Mutation>> = {
       result: { type: "txn", result: { ...result, succeeded: !result.succeeded } },
     });
   },
-  "two answers that were swapped": (history, random) => {
+  "two swapped responses": (history, random) => {
     const calls = reads(history);
     const one = pick(calls, random);
     const other =
@@ -129,7 +129,7 @@ export const responseMutations: Readonly<Record<string, Mutation>> = {
     const first = withResponse(history, one, { result: other.outcome.result });
     return withResponse(first, other, { result: one.outcome.result });
   },
-  "a write whose effect was seen, but that nobody made": (history, random) => {
+  "an observed write that no call made": (history, random) => {
     const read = pick(reads(history), random);
     if (read === null || read.outcome.result.type !== "range") return null;
     const [kv] = read.outcome.result.result.kvs;
@@ -141,7 +141,7 @@ export const responseMutations: Readonly<Record<string, Mutation>> = {
     );
     return writer === undefined ? null : withCall(history, writer, null);
   },
-  "a write that was seen, but said to be refused": (history, random) => {
+  "an observed write that was reported as rejected": (history, random) => {
     const read = pick(reads(history), random);
     if (read === null || read.outcome.result.type !== "range") return null;
     const [kv] = read.outcome.result.result.kvs;

@@ -7,7 +7,7 @@ import { violation } from "../describe.ts";
 import { commitsByParticipant } from "./commits.ts";
 import { transferText } from "./describe.ts";
 
-const NAME = "all places commit, or none";
+const NAME = "transaction atomicity";
 
 export const atomicity: TransactionChecker = {
   name: NAME,
@@ -27,12 +27,15 @@ export const atomicity: TransactionChecker = {
       if (actual.length === 0) continue;
       const expected = expectedWrites(transfer);
       if (actual.length === expected.length && actual.every((one, at) => one === expected[at])) continue;
-      const lines = [...expected.map((one) => `was to write: ${one}`), ...actual.map((one) => `has written: ${one}`)];
-      return violation(NAME, `${transferText(transfer)} was done in part, or more than once`, lines);
+      const lines = [
+        ...expected.map((one) => `expected write: ${one}`),
+        ...actual.map((one) => `actual write: ${one}`),
+      ];
+      return violation(NAME, `${transferText(transfer)} was applied partially or more than once`, lines);
     }
     const [unexpected] = applied;
     if (unexpected !== undefined)
-      return violation(NAME, `${unexpected[0]} was committed, and nobody had begun it`, unexpected[1]);
+      return violation(NAME, `${unexpected[0]} was committed, but no client had started it`, unexpected[1]);
     return null;
   },
 };

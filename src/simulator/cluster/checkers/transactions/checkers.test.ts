@@ -64,14 +64,14 @@ test("what happened everywhere, or nowhere, as it was told", () => {
 test("half of a transaction, twice the same one, and one that nobody began", () => {
   const one = twoDatabaseTransfer("committed");
   const [here, there] = [entries(one, "vault0"), entries(one, "vault1")];
-  const name = "all places commit, or none";
+  const name = "transaction atomicity";
   assert.equal(violatedProperty([one], { vault0: here, vault1: [] }), name);
   assert.equal(violatedProperty([one], { vault0: [...here, ...here], vault1: there }), name);
   assert.equal(violatedProperty([], { vault0: here, vault1: there }), name);
 });
 
 test("an end that was told otherwise, or not told though it can be known", () => {
-  const name = "transactions end as programs were told";
+  const name = "reported outcomes are correct";
   const one = twoDatabaseTransfer("aborted");
   assert.equal(violatedProperty([one], { vault0: entries(one, "vault0"), vault1: entries(one, "vault1") }), name);
   assert.equal(violatedProperty([twoDatabaseTransfer("committed")], { vault0: [], vault1: [] }), name);
@@ -95,7 +95,7 @@ test("an update that was lost changes the sum", () => {
   const logs = (participant: string): DatabaseEntry[] => [...entries(one, participant), ...entries(two, participant)];
   assert.equal(
     violatedProperty([one, two], { vault0: logs("vault0"), vault1: logs("vault1") }),
-    "the sum of all accounts stays",
+    "the total balance is constant",
   );
 });
 

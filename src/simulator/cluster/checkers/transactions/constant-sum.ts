@@ -3,7 +3,7 @@ import type { TransactionChecker } from "../../transactions/history.ts";
 import { violation } from "../describe.ts";
 import { commitsByParticipant } from "./commits.ts";
 
-const NAME = "the sum of all accounts stays";
+const NAME = "the total balance is constant";
 
 export const constantSum: TransactionChecker = {
   name: NAME,
@@ -15,6 +15,6 @@ export const constantSum: TransactionChecker = {
       const balances = new Map(commits.flatMap(({ writes }) => [...writes]));
       for (const { n } of balances.values()) sum += n;
     }
-    return sum === 0 ? null : violation(NAME, `all accounts together have ${sum}, and had nothing`);
+    return sum === 0 ? null : violation(NAME, `the balances add up to ${sum} instead of 0`);
   },
 };

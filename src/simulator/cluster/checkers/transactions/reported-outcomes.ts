@@ -8,7 +8,7 @@ import { violation } from "../describe.ts";
 import { commitsByParticipant } from "./commits.ts";
 import { transferText } from "./describe.ts";
 
-const NAME = "transactions end as programs were told";
+const NAME = "reported outcomes are correct";
 
 export const reportedOutcomes: TransactionChecker = {
   name: NAME,
@@ -27,7 +27,7 @@ export const reportedOutcomes: TransactionChecker = {
       if (reported === "unknown" && participantNames.size > 1 && !isThreePhase(name)) {
         return violation(
           NAME,
-          `${transferText(transfer)} had ${participantNames.size} places, so that its end can be known`,
+          `${transferText(transfer)} had ${participantNames.size} participants, so its outcome must be known`,
         );
       }
     }

@@ -7,7 +7,7 @@ import { STAGES } from "../../transactions/saga-history.ts";
 import { violation } from "../describe.ts";
 import { type CommittedSaga, sagasIn } from "./saga-effects.ts";
 
-const NAME = "sagas are done whole, or undone whole";
+const NAME = "saga atomicity";
 
 export const sagaAtomicity: TransactionChecker = {
   name: NAME,
@@ -17,14 +17,15 @@ export const sagaAtomicity: TransactionChecker = {
     for (const { id, outcome, cancelled, reported } of sagas.started) {
       const saga = found.get(id);
       if (saga === undefined) {
-        if (outcome === "acknowledged") return violation(NAME, `saga ${id} was started, and there is none`);
+        if (outcome === "acknowledged")
+          return violation(NAME, `the start of saga ${id} was acknowledged, but it has no record`);
         continue;
       }
       const { state } = saga.record;
       if (reported !== "nothing" && reported !== state)
-        return violation(NAME, `saga ${id} is ${state}, and was told as ${reported}`);
+        return violation(NAME, `saga ${id} is ${state}, but was reported as ${reported}`);
       if (cancelled && state !== "compensated")
-        return violation(NAME, `saga ${id} was cancelled in time, and is ${state}`);
+        return violation(NAME, `saga ${id} was cancelled in time, but is ${state}`);
       const problems = checkSteps(saga);
       if (problems.length > 0) return violation(NAME, `saga ${id} is ${state}`, problems);
     }
@@ -38,6 +39,6 @@ function checkSteps({ record, effects }: CommittedSaga): string[] {
       effects.filter((effect) => effect.step === step && effect.kind === kind).length;
     const [done, undone] = [count("run"), count("compensate")];
     const isValid = record.state === "done" ? done === 1 && undone === 0 : done <= 1 && undone === done;
-    return isValid ? [] : [`${step} was done ${done} times, and undone ${undone} times`];
+    return isValid ? [] : [`${step} ran ${done} times and was compensated ${undone} times`];
   });
 }

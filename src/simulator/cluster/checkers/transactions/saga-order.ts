@@ -7,7 +7,7 @@ import { STAGES } from "../../transactions/saga-history.ts";
 import { violation } from "../describe.ts";
 import { type SagaEffect, sagasIn } from "./saga-effects.ts";
 
-const NAME = "steps and compensations in their order";
+const NAME = "saga step order";
 
 export const sagaOrder: TransactionChecker = {
   name: NAME,
@@ -19,13 +19,13 @@ export const sagaOrder: TransactionChecker = {
         const wasAcknowledged = record.steps[effect.step]?.run === "done";
         const before = effects.slice(0, at).find((other) => isOutOfOrder(other, effect, wasAcknowledged));
         if (before === undefined) continue;
-        return violation(NAME, `saga ${id}: ${textOf(before)}, and only then ${textOf(effect)}`);
+        return violation(NAME, `saga ${id}: ${textOf(before)}, before ${textOf(effect)}`);
       }
     }
     for (const { id, step, kind, program } of sagas.calls) {
       const run = found.get(id)?.record.steps[step]?.run;
       if (kind === "run" || (run !== undefined && run !== "refused")) continue;
-      return violation(NAME, `saga ${id}: ${program} undid ${step}, which was ${run ?? "never begun"}`);
+      return violation(NAME, `saga ${id}: ${program} compensated ${step}, which was ${run ?? "never started"}`);
     }
     return null;
   },

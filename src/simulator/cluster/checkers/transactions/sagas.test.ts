@@ -56,8 +56,8 @@ function violatedProperties(
 }
 
 const ALL = ["hold/run", "pack/run", "pay/run", "send/run", "tell/run"];
-const ATOMICITY = "sagas are done whole, or undone whole";
-const ORDER = "steps and compensations in their order";
+const ATOMICITY = "saga atomicity";
+const ORDER = "saga step order";
 
 test("a saga that is done, and one that was undone in reverse", () => {
   assert.deepEqual(violatedProperties(saga("done", ALL), "done"), []);

@@ -39,7 +39,11 @@ export const serializability: TransactionChecker = {
     const cycle = findCycle(dependenciesOf(commitLogs, committed));
     if (cycle === null) return null;
     const lines = cycle.map(({ to, reason }) => `${reason}: then ${transferText(committed.get(to) as Transfer)}`);
-    return violation(NAME, "each of these comes after the one before, and the first after the last", lines);
+    return violation(
+      NAME,
+      "dependency cycle: each transaction must follow the previous one, and the first must follow the last",
+      lines,
+    );
   },
 };
 
@@ -61,7 +65,7 @@ function dependenciesOf(
         const before = last.get(account) ?? "";
         last.set(account, name);
         next.set(where, (next.get(where) ?? new Map<string, string>()).set(before, name));
-        addEdge(before, name, `it has written over ${where}`);
+        addEdge(before, name, `it overwrote ${where}`);
       }
     }
   }
@@ -70,8 +74,8 @@ function dependenciesOf(
       const where = `${account} of ${participant}`;
       // What it had written itself.
       if (by === name) continue;
-      if (by !== null) addEdge(by, name, `it has read ${where}`);
-      addEdge(name, next.get(where)?.get(by ?? ""), `it has written over what was read of ${where}`);
+      if (by !== null) addEdge(by, name, `it read ${where}`);
+      addEdge(name, next.get(where)?.get(by ?? ""), `it overwrote the version of ${where} that was read`);
     }
   }
   return graph;

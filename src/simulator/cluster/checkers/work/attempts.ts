@@ -26,18 +26,18 @@ export const attempts: WorkChecker = {
       const inOrder = [...deliveries].sort((a, b) => a.fence - b.fence || a.index - b.index);
       for (const [at, delivery] of inOrder.entries()) {
         if (delivery.attempt > maxAttempts)
-          return violation(NAME, `${deliveryText(delivery)} is one too many: it may be begun ${maxAttempts} times`);
+          return violation(NAME, `${deliveryText(delivery)} exceeds the limit of ${maxAttempts} attempts`);
         const before = inOrder[at - 1];
         if (before === undefined) continue;
         if (delivery.fence === before.fence) {
-          return violation(NAME, `${deliveryText(delivery)} has no greater fence than ${deliveryText(before)}`);
+          return violation(NAME, `${deliveryText(delivery)} has the same fencing token as ${deliveryText(before)}`);
         }
         if (delivery.attempt > before.attempt) continue;
         const wasDead = deadLetters
           .get(token)
           ?.some(({ created: { moment } }) => moment.order > before.at.order && moment.order < delivery.at.order);
         if (wasDead !== true)
-          return violation(NAME, `${deliveryText(delivery)} has no greater number than ${deliveryText(before)}`);
+          return violation(NAME, `${deliveryText(delivery)} has no higher attempt number than ${deliveryText(before)}`);
       }
     }
     return null;

@@ -65,7 +65,7 @@ function checkHolders({ runs }: WorkHistory, truth: ReferenceHistory, stored: re
     ...guarded.map((put) => ({ ...put, run: Number(put.value) })),
   ]) {
     const run = runs[index];
-    if (run === undefined) return violation(NAME, `${key} was written at ${revision} by nobody`);
+    if (run === undefined) return violation(NAME, `${key} was written at ${revision} by an unknown run`);
     const problem =
       claims.get(run.type)?.checkWrite({ token: messageIdOf(histories, run), key: null, fence: run.fence }, revision) ??
       null;
@@ -88,13 +88,16 @@ function checkResumption({ runs }: WorkHistory, stored: readonly Checkpoint[]): 
       );
     const latest = Math.max(0, ...known.map(({ step }) => step));
     if (run.from < latest)
-      return violation(NAME, `${runText(run)} began from checkpoint ${run.from}, and ${latest} was kept before`);
+      return violation(
+        NAME,
+        `${runText(run)} started from checkpoint ${run.from}, but checkpoint ${latest} was already stored`,
+      );
     const wasStored = stored.some(
       ({ name, step, moment }) =>
         name === `${run.type} ${run.id}` && step === run.from && moment.order < run.began.order,
     );
     if (run.from > 0 && !wasStored)
-      return violation(NAME, `${runText(run)} began from checkpoint ${run.from}, which nobody kept`);
+      return violation(NAME, `${runText(run)} started from checkpoint ${run.from}, which was never stored`);
   }
   return null;
 }

@@ -7,7 +7,7 @@ import { violation } from "../describe.ts";
 import { groupBy } from "../recipes/describe.ts";
 import { deliveryText, sendText } from "./describe.ts";
 
-const NAME = "one message of an id";
+const NAME = "one message per deduplication ID";
 
 export const deduplication: WorkChecker = {
   name: NAME,
@@ -18,18 +18,21 @@ export const deduplication: WorkChecker = {
       const acknowledged = ofId.filter(({ outcome }) => outcome === "acknowledged");
       const [first, second] = acknowledged.filter(({ isDuplicate }) => !isDuplicate);
       if (first !== undefined && second !== undefined) {
-        return violation(NAME, `${sendText(first)} and ${sendText(second)} were both told that theirs is the first`);
+        return violation(NAME, `${sendText(first)} and ${sendText(second)} were both reported as the original`);
       }
       const other = acknowledged.find(({ token }) => token !== acknowledged[0]?.token);
       if (other !== undefined) {
-        return violation(NAME, `${sendText(other)} was told ${other.token}, another ${acknowledged[0]?.token}`);
+        return violation(
+          NAME,
+          `${sendText(other)} returned message ID ${other.token}, but another send returned ${acknowledged[0]?.token}`,
+        );
       }
       const numbers = new Set(ofId.map(({ number }) => number));
       const deliveries = given.filter(({ number }) => numbers.has(number));
       const [firstDelivery] = deliveries;
       const duplicate = deliveries.find(({ token }) => token !== (first?.token ?? firstDelivery?.token));
       if (duplicate !== undefined)
-        return violation(NAME, `${deliveryText(duplicate)} is not the only message of its id`);
+        return violation(NAME, `${deliveryText(duplicate)} is not the only message with its deduplication ID`);
     }
     return null;
   },

@@ -68,12 +68,15 @@ function checkOutcomes(
     if (delivery.outcome === "refused" && put !== undefined) {
       return violation(
         NAME,
-        `${deliveryText(delivery)} was told that its ${action} is refused, and it was made at ${put.revision}`,
+        `${deliveryText(delivery)}: its ${action} was reported as refused, but was committed at ${put.revision}`,
       );
     }
     if (delivery.outcome !== "acknowledged") continue;
     if (put === undefined || (delivery.settled !== null && put.moment.order > delivery.settled.order)) {
-      return violation(NAME, `${deliveryText(delivery)} was told that its ${action} is made, and it was not`);
+      return violation(
+        NAME,
+        `${deliveryText(delivery)}: its ${action} was reported as successful, but was not committed by then`,
+      );
     }
   }
   return null;

@@ -12,7 +12,7 @@ import { violation } from "../describe.ts";
 import { groupBy } from "../recipes/describe.ts";
 import { deliveryText, sendText } from "./describe.ts";
 
-const NAME = "order of a key";
+const NAME = "message groups are delivered in order";
 
 export const keyOrder: WorkChecker = {
   name: NAME,

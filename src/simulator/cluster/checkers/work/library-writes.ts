@@ -49,14 +49,14 @@ export class Claims {
     const claim = this.#claims.findLast(
       (candidate) => candidate.key.endsWith(end) && candidate.created.revision <= fence,
     );
-    if (claim === undefined) return `nobody had a claim at ${fence}`;
+    if (claim === undefined) return `no claim existed at ${fence}`;
     if (claim.deleted !== null && claim.deleted.revision < revision) {
-      return `its holder had lost it at ${claim.deleted.revision}`;
+      return `the claim was lost at ${claim.deleted.revision}`;
     }
     if (revision <= fence) return `it was written before its fence ${fence}`;
     // A message of its own is begun with its claim, one in a line each time that it is given out.
     const later =
       key === null ? undefined : this.#attemptRevisions.get(token)?.find((at) => at > fence && at < revision);
-    return later === undefined ? null : `it was begun anew at ${later}`;
+    return later === undefined ? null : `a new attempt started at ${later}`;
   }
 }

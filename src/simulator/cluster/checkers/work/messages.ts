@@ -45,9 +45,9 @@ class MessageLocations {
       for (const token of touched) {
         const keys = this.#keys.get(token) ?? new Set();
         if (keys.size === 1) continue;
-        if (keys.size > 1) return violation(NAME, `${token} is at several places at ${revision}`, [...keys]);
+        if (keys.size > 1) return violation(NAME, `${token} is in several locations at ${revision}`, [...keys]);
         if (done.has(token)) continue;
-        return violation(NAME, `${token} was taken away at ${revision}, and nobody acknowledged it`);
+        return violation(NAME, `${token} was deleted at ${revision} without an acknowledgement`);
       }
     }
     return null;
@@ -60,7 +60,7 @@ function checkSends({ sends }: WorkHistory, { firstStored }: MessageLocations): 
     if (outcome !== "acknowledged" || returned === null) continue;
     const storedAt = firstStored.get(token ?? "");
     if (storedAt !== undefined && storedAt < returned.order) continue;
-    return violation(NAME, `${sendText(send)} was acknowledged as ${token}, and was nowhere then`);
+    return violation(NAME, `${sendText(send)} was acknowledged as ${token} before it was stored`);
   }
   return null;
 }
@@ -71,14 +71,17 @@ function checkDeliveries({ deliveries, sends }: WorkHistory): Violation | null {
     const { queue, number, token } = delivery;
     const send = sends[number];
     if (send === undefined || send.queue !== queue || send.key !== delivery.key) {
-      return violation(NAME, `${deliveryText(delivery)} is not what anybody sent there`);
+      return violation(NAME, `${deliveryText(delivery)} matches no send to that queue`);
     }
-    if (send.outcome === "refused") return violation(NAME, `${deliveryText(delivery)} is of a send that was refused`);
+    if (send.outcome === "refused") return violation(NAME, `${deliveryText(delivery)} comes from a refused send`);
     if (send.token !== null && !send.isDuplicate && send.token !== token) {
-      return violation(NAME, `${deliveryText(delivery)} is ${token}, and ${sendText(send)} was told ${send.token}`);
+      return violation(
+        NAME,
+        `${deliveryText(delivery)} has message ID ${token}, but ${sendText(send)} returned ${send.token}`,
+      );
     }
     const known = numbers.get(token) ?? number;
-    if (known !== number) return violation(NAME, `${deliveryText(delivery)} has the name of message ${known}`);
+    if (known !== number) return violation(NAME, `${deliveryText(delivery)} has the same ID as message ${known}`);
     numbers.set(token, number);
   }
   return null;

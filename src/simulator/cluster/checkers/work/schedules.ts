@@ -7,7 +7,7 @@ import { EVERY, TICK } from "../../work/schedule-operations.ts";
 import { violation } from "../describe.ts";
 import { taskHistories } from "./task-records.ts";
 
-const NAME = "each time fires once";
+const NAME = "each occurrence fires once";
 
 export const schedules: WorkChecker = {
   name: NAME,
@@ -25,7 +25,7 @@ export const schedules: WorkChecker = {
     for (const [at, time] of fired.entries()) {
       const due = first + at * everyMs;
       if (time === due) continue;
-      return violation(NAME, `${EVERY} has fired at ${time}, and not at ${due}`, times.map(String));
+      return violation(NAME, `${EVERY} fired at ${time} instead of ${due}`, times.map(String));
     }
     return null;
   },

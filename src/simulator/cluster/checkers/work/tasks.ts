@@ -44,7 +44,10 @@ function checkSubmissions({ submissions }: WorkHistory, histories: TaskHistories
     if (outcome !== "acknowledged" || returned === null) continue;
     const [open] = histories.get(`${type} ${id}`)?.records ?? [];
     if (open !== undefined && open.moment.order < returned.order) continue;
-    return violation(NAME, `${program} was told that its task ${id} of ${type} was taken, and it was not`);
+    return violation(
+      NAME,
+      `the submission of task ${id} of ${type} by ${program} was acknowledged before it was stored`,
+    );
   }
   return null;
 }
@@ -54,11 +57,11 @@ function checkEffects(histories: TaskHistories, truth: ReferenceHistory): Violat
   for (const { key, value, revision } of putsUnder(truth, EFFECT_PREFIX)) {
     const [type = "", id = ""] = key.slice(EFFECT_PREFIX.length).split("/");
     const end = endOf(histories, type, id);
-    if (written.has(key)) return violation(NAME, `${key} was made again at ${revision}`);
+    if (written.has(key)) return violation(NAME, `${key} was written again at ${revision}`);
     written.add(key);
     if (end?.state === "done" && end.revision === revision && end.run === Number(value)) continue;
     const status = end === undefined ? "has not ended" : `is ${end.state} at ${end.revision}, by run ${end.run}`;
-    return violation(NAME, `${key} was made at ${revision} by run ${value}, and its task ${status}`);
+    return violation(NAME, `${key} was written at ${revision} by run ${value}, but its task ${status}`);
   }
   for (const { type, id } of histories.values()) {
     if (endOf(histories, type, id)?.state !== "done" || written.has(`${EFFECT_PREFIX}${type}/${id}`)) continue;
@@ -73,7 +76,7 @@ function checkReportedOutcomes({ ends, cancellations }: WorkHistory, histories: 
     if (end?.state === state && end.run === run && end.moment.order < at.order) continue;
     return violation(
       NAME,
-      `${program} was told that the task ${id} is ${state} by run ${run}, it is ${end?.state} by ${end?.run}`,
+      `${program} saw task ${id} as ${state} by run ${run}, but it is ${end?.state} by ${end?.run}`,
     );
   }
   for (const { type, id, program, wasOpen, invoked, returned } of cancellations) {
@@ -93,10 +96,10 @@ function checkReportedOutcomes({ ends, cancellations }: WorkHistory, histories: 
 function checkRuns({ runs }: WorkHistory, histories: TaskHistories): Violation | null {
   for (const run of runs) {
     const taskHistory = histories.get(`${run.type} ${run.id}`);
-    if (taskHistory === undefined) return violation(NAME, `${runText(run)} is of no task`);
+    if (taskHistory === undefined) return violation(NAME, `${runText(run)} belongs to no task`);
     const end = endOf(histories, run.type, run.id);
     if (end !== undefined && run.fence > end.revision) {
-      return violation(NAME, `${runText(run)} began after its end at ${end.revision}`);
+      return violation(NAME, `${runText(run)} started after its task ended at ${end.revision}`);
     }
   }
   return null;

@@ -36,20 +36,20 @@ suite("checkers of work", () => {
     const lost = new WorkHistoryBuilder();
     lost.send();
     lost.commit([WorkHistoryBuilder.messageKey(0), null]);
-    assert.match(violationOf(messages, lost), /was taken away at 3, and nobody acknowledged it/);
+    assert.match(violationOf(messages, lost), /was deleted at 3 without an acknowledgement/);
     const never = new WorkHistoryBuilder();
     never.recordSend({ token: WorkHistoryBuilder.messageId(0) });
-    assert.match(violationOf(messages, never), /was nowhere then/);
+    assert.match(violationOf(messages, never), /before it was stored/);
     const twice = new WorkHistoryBuilder();
     twice.send();
     twice.commit([`queue/mail//d/0/${WorkHistoryBuilder.messageId(0)}`, ""]);
-    assert.match(violationOf(messages, twice), /several places/);
+    assert.match(violationOf(messages, twice), /several locations/);
   });
 
   test("what was refused and is received is seen", () => {
     const builder = new WorkHistoryBuilder();
     builder.deliver(builder.send({ outcome: "refused", token: null }));
-    assert.match(violationOf(messages, builder), /is of a send that was refused/);
+    assert.match(violationOf(messages, builder), /comes from a refused send/);
   });
 
   test("who acknowledges what it has lost is seen", () => {
@@ -59,7 +59,7 @@ suite("checkers of work", () => {
     builder.commit([WorkHistoryBuilder.claimKey(0), null]);
     builder.deliver(send, { attempt: 2 });
     builder.acknowledge(slow);
-    assert.match(violationOf(holders, builder), /delivery 0 .*: its holder had lost it at 4/);
+    assert.match(violationOf(holders, builder), /delivery 0 .*: the claim was lost at 4/);
   });
 
   test("of a line: who acknowledges what was begun anew is seen", () => {
@@ -70,7 +70,7 @@ suite("checkers of work", () => {
     const first = builder.deliver(send, { fence: builder.commit([attemptsKey, "1"]) });
     builder.deliver(send, { fence: builder.commit([attemptsKey, "2"]), attempt: 2 });
     builder.acknowledge(first);
-    assert.match(violationOf(holders, builder), /it was begun anew at 5/);
+    assert.match(violationOf(holders, builder), /a new attempt started at 5/);
   });
 
   test("what is acknowledged twice, or refused and made, or told and not made is seen", () => {
@@ -78,14 +78,14 @@ suite("checkers of work", () => {
     const delivery = refused.deliver(refused.send());
     refused.acknowledge(delivery);
     delivery.outcome = "refused";
-    assert.match(violationOf(holders, refused), /was told that its ack is refused, and it was made/);
+    assert.match(violationOf(holders, refused), /its ack was reported as refused, but was committed/);
     const misreported = new WorkHistoryBuilder();
     Object.assign(misreported.deliver(misreported.send()), {
       action: "ack",
       outcome: "acknowledged",
       settled: misreported.moment(),
     });
-    assert.match(violationOf(holders, misreported), /was told that its ack is made, and it was not/);
+    assert.match(violationOf(holders, misreported), /its ack was reported as successful, but was not committed/);
   });
 
   test("two who hold a message at once are seen", () => {
@@ -109,7 +109,7 @@ suite("checkers of work", () => {
     };
     granted("p0.1");
     granted("p1.1");
-    assert.match(violationOf(oneHolder, builder), /p1\.1, .* is beside p0\.1/);
+    assert.match(violationOf(oneHolder, builder), /p1\.1, .* overlaps with p0\.1/);
   });
 
   test("a message of a key that overtakes one that was sent before it is seen, but not one that was sent meanwhile", () => {
@@ -126,11 +126,11 @@ suite("checkers of work", () => {
     const builder = new WorkHistoryBuilder();
     builder.send({ id: "i" });
     builder.send({ id: "i" });
-    assert.match(violationOf(deduplication, builder), /were both told that theirs is the first/);
+    assert.match(violationOf(deduplication, builder), /were both reported as the original/);
     const quiet = new WorkHistoryBuilder();
     quiet.deliver(quiet.send({ id: "i" }));
     quiet.deliver(quiet.send({ id: "i", outcome: "unknown", token: null }));
-    assert.match(violationOf(deduplication, quiet), /is not the only message of its id/);
+    assert.match(violationOf(deduplication, quiet), /is not the only message with its deduplication ID/);
   });
 
   test("attempts that are not counted, and one too many, are seen; dead letters begin anew", () => {
@@ -138,10 +138,10 @@ suite("checkers of work", () => {
     const send = builder.send();
     builder.deliver(send);
     builder.deliver(send);
-    assert.match(violationOf(attempts, builder), /has no greater number/);
+    assert.match(violationOf(attempts, builder), /has no higher attempt number/);
     const many = new WorkHistoryBuilder();
     many.deliver(many.send(), { attempt: 4 });
-    assert.match(violationOf(attempts, many), /one too many/);
+    assert.match(violationOf(attempts, many), /exceeds the limit of 3 attempts/);
     const replayed = new WorkHistoryBuilder();
     const dead = replayed.send();
     replayed.deliver(dead, { attempt: 3 });
@@ -161,7 +161,7 @@ suite("checkers of work", () => {
     early.submit();
     early.commit(["effect/job/t0", "0"]);
     early.commit(done);
-    assert.match(violationOf(tasks, early), /was made at 3 by run 0, and its task is done at 4/);
+    assert.match(violationOf(tasks, early), /was written at 3 by run 0, but its task is done at 4/);
     const without = new WorkHistoryBuilder();
     without.submit();
     without.commit(done);
@@ -173,12 +173,12 @@ suite("checkers of work", () => {
     const [invoked, returned] = [builder.moment(), builder.moment()];
     const submission = { type: "job", id: "t0", program: "p0.1", invoked, returned, isDuplicate: false };
     builder.history.submissions.push({ ...submission, outcome: "acknowledged" });
-    assert.match(violationOf(tasks, builder), /was taken, and it was not/);
+    assert.match(violationOf(tasks, builder), /was acknowledged before it was stored/);
     const misreported = new WorkHistoryBuilder();
     misreported.submit();
     const at = misreported.moment();
     misreported.history.ends.push({ type: "job", id: "t0", program: "p0.1", state: "done", run: 0, at });
-    assert.match(violationOf(tasks, misreported), /was told that the task t0 is done/);
+    assert.match(violationOf(tasks, misreported), /saw task t0 as done/);
   });
 
   test("checkpoints that go back, are written by who lost the task, or are not handed on are seen", () => {
@@ -193,14 +193,14 @@ suite("checkers of work", () => {
     late.startRun();
     late.commit([`task/job//c/00/${WorkHistoryBuilder.messageId(0)}`, null]);
     late.commit(["task/job//h/t0", '{"step":1,"run":0}']);
-    assert.match(violationOf(checkpoints, late), /its holder had lost it at 4/);
+    assert.match(violationOf(checkpoints, late), /the claim was lost at 4/);
     const forgotten = new WorkHistoryBuilder();
     forgotten.submit();
     const first = forgotten.startRun();
     forgotten.commit(["task/job//h/t0", '{"step":1,"run":0}']);
     first.checkpoints.push({ step: 1, returned: forgotten.moment(), outcome: "acknowledged" });
     forgotten.startRun({ attempt: 2 });
-    assert.match(violationOf(checkpoints, forgotten), /began from checkpoint 0, and 1 was kept before/);
+    assert.match(violationOf(checkpoints, forgotten), /started from checkpoint 0, but checkpoint 1 was already stored/);
   });
 
   test("a time that is left out is seen", () => {
@@ -209,6 +209,6 @@ suite("checkers of work", () => {
     for (const time of [5_000, 6_000]) builder.commit([`task/tick//t/every%40${time}`, '{"state":"open"}']);
     assert.equal(violationOf(schedules, builder), "nothing");
     builder.commit(["task/tick//t/every%408000", '{"state":"open"}']);
-    assert.match(violationOf(schedules, builder), /has fired at 8000, and not at 7000/);
+    assert.match(violationOf(schedules, builder), /fired at 8000 instead of 7000/);
   });
 });
