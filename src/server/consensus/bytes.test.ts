@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
 
 describe("bytes", () => {
-  it("read back what was written, little endian", () => {
+  it("round-trips every field type", () => {
     const writer = new ByteWriter(1 + 2 + 4 + 4 + 8 + 8 + 8 + 2);
     writer.u8(250);
     writer.u16(65000);
@@ -26,7 +26,7 @@ describe("bytes", () => {
     reader.end();
   });
 
-  it("keeps every integer below 2^53", () => {
+  it("round-trips integers below 2^53", () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const writer = new ByteWriter(8);
@@ -36,14 +36,14 @@ describe("bytes", () => {
     );
   });
 
-  it("never reads past the end, nor leaves anything unread", () => {
+  it("throws on a read past the end, and on trailing bytes", () => {
     const reader = new ByteReader(new Uint8Array(3));
     assert.throws(() => reader.u32(), new DecodeError("4 bytes expected at offset 0, 3 left"));
     reader.u16();
     assert.throws(() => reader.end(), /1 unexpected trailing bytes/);
   });
 
-  it("refuses numbers that do not fit, and infinities", () => {
+  it("rejects out-of-range integers and infinity", () => {
     assert.throws(() => new ByteReader(new Uint8Array(8).fill(255)).u53(), DecodeError);
     const writer = new ByteWriter(8);
     writer.f64(Number.POSITIVE_INFINITY);
@@ -52,7 +52,7 @@ describe("bytes", () => {
     assert.throws(() => new ByteWriter(8).u53(2 ** 53), /cannot encode/);
   });
 
-  it("a buffer that is not filled exactly is found where it was made", () => {
+  it("throws on finish if the buffer is not completely filled", () => {
     assert.throws(() => new ByteWriter(2).finish(), /encoded 0 bytes into a buffer of 2/);
   });
 });

@@ -1,12 +1,15 @@
 /**
- * Fixed-layout little-endian reading and writing, shared by everything the engines put on disk or on the wire.
+ * Fixed-layout little-endian encoding and decoding, used for everything that the engines persist or send.
  *
- * A reader never looks past its end and a writer must be filled exactly: a wrong length is found where it is made.
+ * A reader never reads past the end of its input. A writer must be filled exactly, so a miscalculated length is
+ * detected during encoding.
  */
 import type { MemberId } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
 
-/** The bytes are not what they should be. Thrown by decoders; a remote cause is dropped and counted, never fatal. */
+/**
+ * Thrown by decoders for malformed input. A malformed message from a peer is dropped and counted, and is never fatal.
+ */
 export class DecodeError extends Error {
   override readonly name = "DecodeError";
 }
@@ -14,11 +17,11 @@ export class DecodeError extends Error {
 const twoTo32 = 4294967296;
 const twoTo21 = 2097152;
 
-/** Where eight bytes are put together or taken apart: a view of its own for each small buffer costs more than the bytes. */
+/** Shared scratch buffer for 64-bit conversions, which avoids the cost of a DataView per small buffer. */
 const scratch = new Uint8Array(8);
 const scratchView = new DataView(scratch.buffer);
 
-/** Fills a buffer whose size is known beforehand. */
+/** Fills a buffer whose size is known in advance. */
 export class ByteWriter {
   readonly #bytes: Uint8Array;
   #offset = 0;
@@ -27,7 +30,7 @@ export class ByteWriter {
     this.#bytes = new Uint8Array(size);
   }
 
-  /** The place of so many bytes more. */
+  /** Reserves the next `size` bytes and returns their offset. */
   #reserve(size: number): number {
     const offset = this.#offset;
     this.#offset = offset + size;
@@ -62,7 +65,7 @@ export class ByteWriter {
     bytes[offset + 3] = value >>> 24;
   }
 
-  /** A non-negative integer below 2^53 in eight bytes. */
+  /** Writes a non-negative integer below 2^53 as eight bytes. */
   u53(value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) {
       throw new InvariantViolation(`cannot encode ${value}: not an integer from 0 to 2^53-1`);
@@ -93,7 +96,7 @@ export class ByteWriter {
   }
 }
 
-/** Walks over received bytes; every method throws `DecodeError` rather than read past the end. */
+/** Reads a buffer sequentially. Every method throws `DecodeError` instead of reading past the end. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   #offset = 0;
@@ -132,14 +135,14 @@ export class ByteReader {
     return this.#readWord(this.#consume(4));
   }
 
-  /** Four bytes as a signed number. */
+  /** Reads four bytes as a signed integer. */
   #readWord(offset: number): number {
     const bytes = this.#bytes;
     const low = (bytes[offset] as number) | ((bytes[offset + 1] as number) << 8);
     return low | ((bytes[offset + 2] as number) << 16) | ((bytes[offset + 3] as number) << 24);
   }
 
-  /** The next eight bytes, in `eight`. */
+  /** Copies the next eight bytes into `scratch`. */
   #readIntoScratch(): void {
     const offset = this.#consume(8);
     for (let byte = 0; byte < 8; byte++) scratch[byte] = this.#bytes[offset + byte] as number;
@@ -152,7 +155,7 @@ export class ByteReader {
     return high * twoTo32 + (this.#readWord(offset) >>> 0);
   }
 
-  /** A finite number. */
+  /** Reads a double, and throws if it is not finite. */
   f64(): number {
     const offset = this.#offset;
     this.#readIntoScratch();
@@ -166,7 +169,7 @@ export class ByteReader {
     return scratchView.getBigUint64(0, true);
   }
 
-  /** A view, not a copy. */
+  /** Returns the next `size` bytes as a view, without copying. */
   raw(size: number): Uint8Array {
     const offset = this.#consume(size);
     return this.#bytes.subarray(offset, offset + size);

@@ -3,20 +3,20 @@ import type { EngineInspector } from "./inspect.ts";
 import type { Membership } from "./membership.ts";
 
 /**
- * For offline repair: a lower bound of the epoch whose leader each entry of a stored log was last accepted from, or
- * infinity if the entry is known to be committed. An entry accepted in or after the epoch in which its index was
- * committed is the committed one.
- * @param state as in `Write.state`, stored with the log that ends at `last`; null if it is lost
+ * Used by offline repair. For each entry of a stored log, returns a lower bound on the epoch in which it was last
+ * accepted, or Infinity if it is known to be committed. An entry that was accepted in or after the epoch in which its
+ * index was committed is the committed entry.
+ * @param state the `Write.state` stored with the log that ends at `last`, or null if it was lost.
  */
 export type AcceptedEpochs = (state: Uint8Array | null, last: Position) => (entry: Position) => number;
 
-/** A protocol: how its engines are made, what a founding member's disk begins with, how checks look into its bytes. */
+/** A consensus protocol: its engine factory, the initial disk contents of a new cluster, and decoders for its bytes. */
 export interface EngineKind {
   readonly name: string;
   readonly create: EngineFactory;
   readonly genesis: (membership: Membership, context: Uint8Array) => Genesis;
   readonly inspector: EngineInspector;
   readonly acceptedEpochs: AcceptedEpochs;
-  /** It can work with `EngineOptions.flexibleQuorum`. */
+  /** Whether the protocol supports `EngineOptions.flexibleQuorum`. */
   readonly flexibleQuorums?: boolean;
 }

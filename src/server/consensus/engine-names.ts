@@ -1,4 +1,4 @@
-/** The protocols' names without their code, for who only asks which there are. The first is taken where nothing is said. */
+/** The protocol names, importable without loading the engines. The first is the default. */
 export const engineNames = ["raft", "paxos", "zab"] as const;
 
 export type EngineName = (typeof engineNames)[number];

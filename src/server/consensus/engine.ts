@@ -1,72 +1,82 @@
 /**
- * What a consensus protocol is to the rest of the house: a pure state machine that keeps one replicated log.
+ * The interface of a consensus protocol: a pure state machine that maintains one replicated log.
  *
- * Raft, Multi-Paxos and Zab implement this contract and nothing above it knows which is running. An engine never reads
- * a clock, draws chance, waits, or touches disk and network: it is told the time with every step, is seeded when it is
- * made, and says what it wants done as data (`Effects`). The owner (`server/replica/`) carries the effects out and reports
- * back with further inputs.
+ * Raft, Multi-Paxos and Zab implement it, and higher layers do not depend on which one is running. An engine never
+ * reads a clock or an entropy source, never waits, and does no IO. It receives the time with every step and a seed at
+ * creation, and returns the work to be done as data (`Effects`). Its owner, the replica (`server/replica/`), performs
+ * the effects and reports the results as further inputs.
  *
- * Two rules make a lost write impossible to express:
- * - every write has a number, and a message that promises something carries the number it must wait for (`after`);
- *   writes complete in order, so "durable up to n" says exactly what is on disk, also when a log position was written,
- *   overwritten and written again;
- * - entries come out as `committed` only when a quorum has them on disk.
+ * Two rules prevent the loss of acknowledged writes:
+ * - Every disk write has a number, and a message that depends on a write carries that number (`after`). Writes complete
+ *   in order, so "durable up to n" identifies exactly what is on disk, even if a log index was overwritten several
+ *   times.
+ * - Entries are emitted as `committed` only once they are durable on a quorum.
  */
 import type { MemberId } from "../../environment.ts";
 import type { Membership, MembershipChange } from "./membership.ts";
 
-/** A place in the log, ordered by epoch, then index: (term, index), (ballot, slot), (epoch, counter). */
+/**
+ * A log position, ordered by epoch and then index: Raft's (term, index), Paxos's (ballot, slot), Zab's (epoch,
+ * counter).
+ */
 export interface Position {
   /** Term, ballot round or Zab epoch; below 2^53. */
   readonly epoch: number;
-  /** Dense from 1; 0 is "before the first entry"; below 2^53. */
+  /** Consecutive from 1, and below 2^53. 0 is the position before the first entry. */
   readonly index: number;
 }
 
-/** What an entry's data is. The numbers are part of the disk and wire formats. */
+/** The type of a log entry. The numbers are part of the disk and wire formats. */
 export const EntryKind = {
   /** A batch of commands for the keyspace. Opaque to the engine. */
   command: 1,
-  /** A change of who takes part; data as written by `encodeMembershipEntry`. */
+  /** A membership change, encoded by `encodeMembershipEntry`. */
   membership: 2,
-  /** Nothing: what a new leader commits first. */
+  /** An empty entry, which a new leader commits first. */
   noop: 3,
-  /** Multi-Paxos only: nothing accepted in this slot yet, but behind it. Never given out as committed. */
+  /** Multi-Paxos only: placeholder for an empty slot that precedes an accepted one. Never emitted as committed. */
   hole: 4,
 } as const;
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 
 export interface Entry extends Position {
   readonly kind: EntryKind;
-  /** Never copied or changed on its way; empty for a no-op. */
+  /** The payload, which is passed along without being copied or modified. Empty for a no-op. */
   readonly data: Uint8Array;
 }
 
-/** What a snapshot stands for: the state after all entries up to and including this position. */
+/** Describes a snapshot, which holds the state after applying all entries up to and including this position. */
 export interface SnapshotMeta extends Position {
-  /** The membership in force at that position. */
+  /** The membership in effect at that position. */
   readonly membership: Membership;
 }
 
 export interface EngineOptions {
   readonly id: MemberId;
-  /** Seeds the engine's own generator (randomised timeouts); any unsigned 32-bit number, different on each start. */
+  /**
+   * Seed of the engine's PRNG, used for randomized timeouts. Any unsigned 32-bit integer; must differ on each start.
+   */
   readonly seed: number;
-  /** A follower that hears nothing for this long (randomised up to twice of it) asks for votes. */
+  /**
+   * A follower that has no contact with a leader for this long (randomized, up to twice as long) starts an election.
+   */
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
-  /** Answer linearizable reads from a leader lease instead of a round of heartbeats. */
+  /** Serve linearizable reads from a leader lease instead of a heartbeat round. */
   readonly leaseReads: boolean;
-  /** How much the clocks of two members may differ in speed over one election timeout. */
+  /** Maximum drift between the clocks of two members over one election timeout. */
   readonly clockDriftMs: number;
-  /** A leader whose oldest write is not durable after this long resigns; it does not stand again until it is. */
+  /**
+   * A leader steps down if its oldest write is not durable after this long, and does not campaign until the disk
+   * recovers.
+   */
   readonly diskStallMs: number;
-  /** The most entry bytes in one append message (one entry may exceed it alone). */
+  /** Maximum entry bytes in one append message. A single entry may exceed it. */
   readonly maxMessageBytes: number;
-  /** The most append messages, and entry bytes, sent to one peer and not yet acknowledged. */
+  /** Maximum number of unacknowledged append messages, and of entry bytes, per peer. */
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
-  /** The most bytes of proposals that are not committed; more are refused. */
+  /** Maximum total size of uncommitted proposals. Further proposals are refused. */
   readonly maxUncommittedBytes: number;
   /** Members with a higher number are preferred as leaders. Default 0 for all. */
   readonly priority: number;
@@ -76,99 +86,120 @@ export interface EngineOptions {
    */
   readonly commitNoticeMs?: number;
   /**
-   * Multi-Paxos only: how many members must have an entry on disk to commit it, instead of a majority. Fewer make
-   * writes quicker and elections harder: those need all but `phase2` - 1, and a majority at least. The same in a whole
-   * group, for ever. Default null: a majority.
+   * Multi-Paxos only: the number of members that must persist an entry to commit it (Flexible Paxos). A smaller quorum
+   * speeds up writes, but an election then needs all but `phase2` - 1 voters, and at least a majority. Must be the same
+   * on all members and never change. Default: null, which means a majority.
    */
   readonly flexibleQuorum?: { readonly phase2: number } | null;
 }
 
-/** What an engine starts from: what the storage recovered. */
+/** The state recovered from storage, from which an engine starts. */
 export interface EngineStart {
-  /** As the engine wrote it in `Write.state`; null on a new disk. */
+  /** The last persisted `Write.state`, or null on a new disk. */
   readonly state: Uint8Array | null;
   readonly snapshot: SnapshotMeta | null;
-  /** Contiguous, right behind the snapshot (or from index 1). */
+  /** Contiguous entries that directly follow the snapshot, or start at index 1 if there is none. */
   readonly entries: readonly Entry[];
   /**
-   * The storage cannot prove that it still has everything it once acknowledged (a lost or damaged tail): the member
-   * takes part but gives no vote, does not stand, and counts in no quorum, until a leader has brought it to an index
-   * committed, after this start, by a quorum without it. Remembered in the state: a further start need not say so again.
+   * True if the storage may have lost acknowledged data (a missing or damaged log tail). The member still replicates,
+   * but does not vote, campaign or count toward quorums until it has caught up to an index that a quorum without it
+   * committed after this start. The engine persists the flag, so later starts need not set it again.
    */
   readonly untrusted: boolean;
 }
 
-/** Everything that can happen to an engine. `now` in milliseconds of a monotonic clock, never smaller than before. */
+/** An input to `Engine.step`, whose `now` is in milliseconds of a monotonic clock and must never decrease. */
 export type Input =
-  /** Time passed. Comes at least every `heartbeatIntervalMs / 2`. */
+  /** A timer tick. Must be delivered at least every `heartbeatIntervalMs / 2`. */
   | { readonly type: "tick" }
-  /** From a peer, as its engine made it. Malformed, late or hostile bytes are dropped and counted, never fatal. */
+  /**
+   * A message from a peer's engine. Malformed, stale or malicious messages are dropped and counted, and are never
+   * fatal.
+   */
   | { readonly type: "message"; readonly from: MemberId; readonly bytes: Uint8Array }
-  /** Replicate one entry. Refused (`Effects.refused`) unless this member leads in `epoch` and there is room. */
+  /**
+   * Replicates one entry. Refused (`Effects.refused`) unless this member leads `epoch` and is within
+   * `maxUncommittedBytes`.
+   */
   | { readonly type: "propose"; readonly id: number; readonly epoch: number; readonly data: Uint8Array }
-  /** Change who takes part. Refused unless leading, settled (own no-op committed) and no other change is under way. */
+  /**
+   * Changes the membership. Refused unless this member leads, has committed its no-op and has no change in progress.
+   */
   | {
       readonly type: "reconfigure";
       readonly id: number;
       readonly change: MembershipChange;
-      /** Travels in the entry for the state machine (names and addresses). */
+      /** Data for the state machine (member names and addresses), stored in the entry. */
       readonly context: Uint8Array;
     }
-  /** Ask for a read index: answered in `reads` or `refused`, on a follower through its leader. */
+  /**
+   * Requests a read index. The result appears in `reads` or `refused`. A follower forwards the request to its leader.
+   */
   | { readonly type: "read"; readonly id: number }
   /** A peer forwarded the entry that was just proposed, and waits for its commit. */
   | { readonly type: "awaited"; readonly peer: MemberId }
-  /** Whether a peer has watchers, which wait for every commit. Assumed until this says otherwise. */
+  /**
+   * Reports whether a peer has watchers, which wait for every commit. Until the first report, it is assumed to have
+   * some.
+   */
   | { readonly type: "watchers"; readonly peer: MemberId; readonly present: boolean }
-  /** Hand leadership over; `to` 0n lets the leader choose the best peer. Answered by a change of status. */
+  /** Transfers leadership. If `to` is 0n, the leader chooses the best peer. Success is visible as a status change. */
   | { readonly type: "transfer"; readonly id: number; readonly to: MemberId }
   /** All writes up to and including this number are on disk. */
   | { readonly type: "durable"; readonly write: number }
   /** The state machine has applied all entries up to this index. */
   | { readonly type: "applied"; readonly index: number }
-  /** A durable snapshot covers everything up to this index: the engine may forget those entries. */
+  /** A durable snapshot covers a prefix of the log, so the engine may discard those entries. */
   | {
       readonly type: "compact";
       readonly snapshot: SnapshotMeta;
-      /** Forget entries up to this index (at most the snapshot's): some are kept for peers that lag a little. */
+      /** Last index to discard, at most the snapshot's. Later entries are retained for slightly lagging peers. */
       readonly upTo: number;
     }
   /** Drop entries up to this index from memory, as far as they are applied and durable. The disk keeps them. */
   | { readonly type: "trim"; readonly upTo: number }
-  /** A whole, verified snapshot from a leader is on disk and may be installed. */
+  /** A complete, verified snapshot from a leader is on disk and may be installed. */
   | { readonly type: "snapshotReceived"; readonly from: MemberId; readonly snapshot: SnapshotMeta }
-  /** A snapshot that was asked for with `sendSnapshot` arrived (or did not). */
+  /** Reports whether a snapshot requested through `sendSnapshot` reached the peer. */
   | { readonly type: "snapshotSent"; readonly to: MemberId; readonly index: number; readonly ok: boolean }
-  /** The link to a peer broke or was refused: the process there probably died. */
+  /** The connection to a peer broke or was refused, which suggests that its process has died. */
   | { readonly type: "linkLost"; readonly peer: MemberId }
   | { readonly type: "linkUp"; readonly peer: MemberId };
 
-/** One ordered piece of work for the disk. Parts are carried out in the order of the fields. */
+/** One write to storage. Its parts are applied in the order of the fields. */
 export interface Write {
-  /** Grows by one with each write. */
+  /** Sequence number, incremented for each write. */
   readonly number: number;
-  /** Start the log anew behind this snapshot (already on disk): drop all entries up to its index, and, if the log does
-   * not hold the snapshot's position, all entries. */
+  /**
+   * Restarts the log after this snapshot, which is already on disk. Drops all entries up to its index, or the whole log
+   * if the log does not contain the snapshot's position.
+   */
   readonly snapshot: SnapshotMeta | null;
-  /** Drop all entries from this index on before appending; null: drop none. */
+  /** Drops all entries from this index on before appending. Null if nothing is truncated. */
   readonly truncateFrom: number | null;
-  /** Contiguous, right behind what is in the log by then. */
+  /** Contiguous entries to append to the log that remains. */
   readonly entries: readonly Entry[];
-  /** The engine's own durable state (epoch, vote, ...); null: unchanged. Durable together with the entries. */
+  /** The engine's hard state (epoch, vote, ...), or null if unchanged. Becomes durable together with the entries. */
   readonly state: Uint8Array | null;
 }
 
-/** Bytes for a peer's engine, to be sent once write `after` is durable (0: at once, before those that wait). */
+/**
+ * A message for a peer's engine, to be sent once write `after` is durable. If `after` is 0, it is sent at once, ahead
+ * of waiting messages.
+ */
 export interface Outbound {
   readonly to: MemberId;
-  /** Pieces of one message, to be sent one behind the other. */
+  /** The buffers that make up the message, to be sent in order. */
   readonly pieces: readonly Uint8Array[];
   readonly after: number;
-  /** Carries entries: a full link may drop it and report nothing, small messages should still get through. */
+  /**
+   * True if the message carries entries. A congested link may silently drop it, so that small messages still get
+   * through.
+   */
   readonly bulk: boolean;
 }
 
-/** Why a proposal, a reconfiguration, a read or a transfer was not taken. None of them has had any effect. */
+/** Why a proposal, reconfiguration, read or transfer was refused. A refused request has no effect. */
 export type Refusal =
   | "not leader"
   | "no leader"
@@ -184,29 +215,34 @@ export type Refusal =
   | "invalid change"
   | "leadership lost";
 
-/** What the engine wants done. Drained after each batch of inputs; an engine with nothing to do gives empty lists. */
+/** The work that the owner must perform, drained after each batch of inputs. The lists are empty if there is none. */
 export interface Effects {
   readonly write: Write | null;
   readonly messages: readonly Outbound[];
-  /** Newly committed, in order, each exactly once per life of the engine, from behind the start snapshot. */
+  /**
+   * Newly committed entries, in order. Each entry after the starting snapshot is emitted exactly once per engine
+   * instance.
+   */
   readonly committed: readonly Entry[];
-  /** A read with this id may be answered by a state machine that has applied `index`. */
+  /** Read indexes. The read with this ID may be served once the state machine has applied `index`. */
   readonly reads: readonly { readonly id: number; readonly index: number }[];
   /**
-   * Proposals and reconfigurations that were taken, and the position each got. They take effect when that position
-   * comes out as committed with the same epoch and kind; anything else there means they never will.
+   * Accepted proposals and reconfigurations, with the position assigned to each. One takes effect if its index is
+   * emitted as committed with the same epoch and kind. If a different entry is committed there, it never takes effect.
    */
   readonly accepted: readonly { readonly id: number; readonly epoch: number; readonly index: number }[];
-  /** `detail` names values, for people. */
+  /** Refused requests. `detail` is a human-readable explanation. */
   readonly refused: readonly { readonly id: number; readonly reason: Refusal; readonly detail: string }[];
-  /** Send this peer a snapshot whose index is at least `index`; report with `snapshotSent`. */
+  /** Requests to send a peer a snapshot at `index` or later. The owner reports each outcome with `snapshotSent`. */
   readonly sendSnapshot: readonly { readonly to: MemberId; readonly index: number }[];
-  /** Replace the state machine by this received snapshot, before applying `committed`. */
+  /** A received snapshot from which to restore the state machine before applying `committed`. */
   readonly installSnapshot: SnapshotMeta | null;
-  /** Something a person would want to know: "won the election in epoch 7 with 2 of 3 votes". */
+  /** Log messages for operators, such as "won the election in epoch 7 with 2 of 3 votes". */
   readonly notices: readonly Notice[];
   readonly statusChanged: boolean;
-  /** A tick at this time, ahead of the regular one, lets an early election or a notice come sooner; null: no need. */
+  /**
+   * When to deliver an extra tick, so that an early election or a deferred message is not late. Null if none is needed.
+   */
   readonly wakeAt: number | null;
 }
 
@@ -218,68 +254,75 @@ export interface Notice {
 
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
-/** How far a leader knows a peer to be. */
+/** A peer's replication progress, as tracked by the leader. */
 export interface PeerProgress {
   readonly learner: boolean;
   readonly state: "probe" | "replicate" | "snapshot";
-  /** Highest index known to be durable there. */
+  /** Highest index known to be durable on the peer. */
   readonly match: number;
   readonly next: number;
   readonly inflightMessages: number;
   readonly inflightBytes: number;
-  /** Heard from within the last election timeout. */
+  /** Whether the peer responded within the last election timeout. */
   readonly active: boolean;
-  /** Came back with less than it had acknowledged: a wiped or rolled-back disk. Its old acknowledgements are void. */
+  /**
+   * True if the peer restarted without entries it had acknowledged (wiped or rolled-back disk), voiding those
+   * acknowledgements.
+   */
   readonly lostData: boolean;
-  /** It cannot prove that it kept what it acknowledged (`EngineStart.untrusted`): it counts in no quorum for now. */
+  /**
+   * True if the peer may have lost acknowledged data (`EngineStart.untrusted`). It counts toward no quorum until it
+   * recovers.
+   */
   readonly untrusted: boolean;
 }
 
 export interface Status {
   readonly id: MemberId;
   readonly role: Role;
-  /** 0n: unknown. */
+  /** The current leader, or 0n if unknown. */
   readonly leader: MemberId;
   readonly epoch: number;
   readonly commit: number;
   readonly applied: number;
-  /** Last entry in memory, and last entry known to be on this member's disk. */
+  /** Index of the last entry in memory, and of the last entry known to be on this member's disk. */
   readonly lastIndex: number;
   readonly durableIndex: number;
   /** First index still held in memory. */
   readonly firstIndex: number;
   readonly membership: Membership;
-  /** As `EngineOptions.flexibleQuorum` says; absent: a majority. */
+  /** The value of `EngineOptions.flexibleQuorum.phase2`, or undefined if commits need a majority. */
   readonly phase2Quorum?: number | undefined;
   /** Whether a leader has committed an entry of its own epoch (reads and reconfigurations are possible). */
   readonly settled: boolean;
   readonly transferee: MemberId;
   readonly untrusted: boolean;
   readonly diskStalled: boolean;
-  /** On a leader only, without itself. */
+  /** The progress of each other member. Empty unless this member is the leader. */
   readonly peers: ReadonlyMap<MemberId, PeerProgress>;
-  /** Dropped inputs from peers, since the start. */
+  /** Number of peer messages dropped since the engine started. */
   readonly droppedMessages: number;
 }
 
 export interface Engine {
-  /** Feeds one input. Survives any remote input; wrong local use is an `InvariantViolation`. */
+  /** Processes one input. Tolerates any input from a peer; misuse by the caller throws `InvariantViolation`. */
   step(input: Input, now: number): void;
-  /** What is to be done since the last call. */
+  /** Returns the effects accumulated since the last call. */
   effects(): Effects;
-  /** A view of now: read it again after the next step. */
+  /** The current status. Valid only until the next step. */
   readonly status: Status;
-  /** The entry at an index still in memory, or null (for tests, checks and tools). */
+  /** Returns the entry at an index, or null if it is not in memory. For tests, invariant checks and tools. */
   entryAt(index: number): Entry | null;
 }
 
 /**
- * Makes an engine. `now` as in `Engine.step`.
- * @throws QuorateError `CONFIG` for options that cannot work, `CORRUPT` for a state no engine of this kind wrote.
+ * Creates an engine. `now` uses the same clock as `Engine.step`.
+ * @throws QuorateError `CONFIG` if the options are invalid, or `CORRUPT` if this protocol cannot decode the stored
+ * state.
  */
 export type EngineFactory = (options: EngineOptions, start: EngineStart, now: number) => Engine;
 
-/** What each initial member writes to a new disk before its first start. */
+/** The hard state and entries that each initial member writes to a new disk before its first start. */
 export interface Genesis {
   readonly state: Uint8Array;
   readonly entries: readonly Entry[];

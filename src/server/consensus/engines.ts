@@ -1,4 +1,4 @@
-/** The protocols to choose from, by the name that a cluster is founded with. */
+/** The available consensus protocols. One is selected by name when a cluster is bootstrapped. */
 import type { EngineKind } from "./engine-kind.ts";
 import { type EngineName, engineNames } from "./engine-names.ts";
 import { paxosKind } from "./paxos/kind.ts";
@@ -18,10 +18,10 @@ const raft: EngineKind = {
 
 export type { EngineKind } from "./engine-kind.ts";
 
-/** By name. */
+/** Protocols by name. */
 export type Engines = ReadonlyMap<string, EngineKind>;
 
 const kinds: Readonly<Record<EngineName, EngineKind>> = { raft, paxos: paxosKind, zab: zabKind };
 
-/** In the order of their names. */
+/** All protocols, in the order of `engineNames`. */
 export const engines: Engines = new Map(engineNames.map((name) => [name, kinds[name]]));

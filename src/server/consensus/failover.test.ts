@@ -1,16 +1,16 @@
-/** Another takes over when a leader is of no use, whatever the engine. */
+/** Failover tests for every engine: a new leader is elected when the current one fails or cannot make progress. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { engines } from "./engines.ts";
 import { Cluster } from "./testing/cluster.ts";
 
-/** Longer than the members' turns at standing are apart, so that some stand at the same time. */
+/** Longer than the stagger between the members' early elections, so that some members campaign concurrently. */
 const SLOW_MS = 40;
 
 describe("a killed leader is replaced before an election timeout has passed", () => {
   for (const [name, kind] of engines) {
     for (const size of [3, 5]) {
-      it(`by ${name}, ${size} members, on a machine that is slow to answer`, () => {
+      it(`with ${size} members and delayed messages (${name})`, () => {
         const voters = Array.from({ length: size }, (_, i) => BigInt(i + 1));
         for (let seed = 1; seed <= 60; seed++) {
           const cluster = new Cluster(kind, { seed, voters, reportLinks: true });
@@ -28,10 +28,10 @@ describe("a killed leader is replaced before an election timeout has passed", ()
   }
 });
 
-describe("a leader that hears a quorum only with a stalled disk", () => {
+describe("a leader whose only reachable quorum includes a stalled disk", () => {
   for (const [name, kind] of engines) {
-    // Seed 871 of the swarm with Raft; 32094 with Zab.
-    it(`makes room for one without (${name})`, () => {
+    // Found by swarm seed 871 with Raft, and 32094 with Zab.
+    it(`is replaced by a leader that can commit (${name})`, () => {
       const cluster = new Cluster(kind, { seed: 11, voters: [1n, 2n, 3n, 4n, 5n] });
       const leader = cluster.elect();
       cluster.run(500);
@@ -48,9 +48,9 @@ describe("a leader that hears a quorum only with a stalled disk", () => {
   }
 });
 
-describe("a preferred member that dies whenever it leads", () => {
+describe("a preferred member that crashes whenever it becomes leader", () => {
   for (const [name, kind] of engines) {
-    it(`is made leader ever more rarely (${name})`, () => {
+    it(`is given leadership with increasing backoff (${name})`, () => {
       const perMember = (id: bigint): { priority: number } => ({ priority: id === 1n ? 1 : 0 });
       const cluster = new Cluster(kind, { seed: 5, voters: [1n, 2n, 3n], reportLinks: true, perMember });
       let crashes = 0;
@@ -67,15 +67,15 @@ describe("a preferred member that dies whenever it leads", () => {
   }
 });
 
-describe("who would have to be told much before it led", () => {
+describe("a lagging candidate", () => {
   for (const [name, kind] of engines) {
-    it(`keeps nobody from leading who knows it, where a link takes only so much at a time (${name})`, () => {
+    it(`does not block the election of an up-to-date member when link buffers are limited (${name})`, () => {
       for (let seed = 1; seed <= 10; seed++) {
         const cluster = new Cluster(kind, { seed, voters: [1n, 2n, 3n] });
         const leader = cluster.elect();
         const [lagging = 0n] = [...cluster.members.keys()].filter((id) => id !== leader);
         cluster.crash(lagging);
-        // Where its leader's own disk is slow, the third member accepts much that is not decided.
+        // With a slow disk on the leader, the third member accepts many entries that are not committed.
         if (seed > 4) cluster.member(leader).diskDelayMs = 1_800;
         for (let i = 0; i < 80; i++) {
           cluster.propose(leader, new Uint8Array(900));
@@ -95,7 +95,7 @@ describe("who would have to be told much before it led", () => {
       }
     });
 
-    it(`leads when it was told, over links slower than an election timeout (${name})`, () => {
+    it(`does not prevent an election when catching up takes longer than an election timeout (${name})`, () => {
       const engine = { maxInflightMessages: 1000, maxInflightBytes: 65_536, maxUncommittedBytes: 262_144 };
       const cluster = new Cluster(kind, { seed: 1, voters: [1n, 2n, 3n], reportLinks: true, engine });
       const leader = cluster.elect();
@@ -114,7 +114,7 @@ describe("who would have to be told much before it led", () => {
         cluster.run(10);
       }
       assert.equal(cluster.leader, leader);
-      // What it sent and is not through is lost with it.
+      // Messages from the leader that are still in flight are lost in the crash.
       cluster.isolate(leader);
       cluster.crash(leader);
       cluster.elect(10_000);

@@ -5,7 +5,7 @@ import { Cluster } from "./testing/cluster.ts";
 import { ofType, RaftHarness } from "./testing/raft-harness.ts";
 
 for (const [name, kind] of engines) {
-  describe(`round trips of a follower's read (${name})`, () => {
+  describe(`a follower read (${name})`, () => {
     function roundTrips(voters: bigint[], learners: bigint[] = []): number {
       const cluster = new Cluster(kind, { seed: 1, voters, learners });
       const leader = cluster.elect();
@@ -16,9 +16,10 @@ for (const [name, kind] of engines) {
       return Math.round((cluster.time - startedAt) / (2 * cluster.network.maxDelayMs));
     }
 
-    it("one if it and the leader are a quorum", () => assert.equal(roundTrips([1n, 2n, 3n]), 1));
-    it("two with four voters", () => assert.equal(roundTrips([1n, 2n, 3n, 4n]), 2));
-    it("two on a learner", () => assert.equal(roundTrips([1n, 2n, 3n], [4n]), 2));
+    it("takes one round trip if the follower and the leader form a quorum", () =>
+      assert.equal(roundTrips([1n, 2n, 3n]), 1));
+    it("takes two round trips with four voters", () => assert.equal(roundTrips([1n, 2n, 3n, 4n]), 2));
+    it("takes two round trips on a learner", () => assert.equal(roundTrips([1n, 2n, 3n], [4n]), 2));
   });
 }
 
@@ -40,7 +41,7 @@ describe("a read request", () => {
     assert.deepEqual(ofType(harness.receive(2n, { type: "readRequest", token: 1 }).sent, "readResponse"), []);
   });
 
-  it("does not confirm the leader's own reads, which may be younger", () => {
+  it("does not confirm the leader's own reads, which may have arrived after it was sent", () => {
     const harness = new RaftHarness();
     harness.settle();
     harness.step({ type: "read", id: 1 });

@@ -1,35 +1,46 @@
-/** What checks and tools read out of an engine's bytes without asking the engine. */
+/** Protocol-independent views of an engine's encoded messages and state, for invariant checks and tools. */
 import type { MemberId } from "../../environment.ts";
 
 export interface InspectedMessage {
-  /** As the protocol calls it. */
+  /** The protocol's name for the message type. */
   readonly type: string;
   /** The sender's epoch. */
   readonly epoch: number;
-  /** A vote given with this message, to its receiver or (a candidate's own) to its sender. */
+  /**
+   * The member that this message votes for: its receiver, or its sender (a candidate's own vote). Null if it is not a
+   * vote.
+   */
   readonly vote: "receiver" | "sender" | null;
-  /** Index of the last entry the message brings, or would continue; 0: it is of another kind. */
+  /**
+   * Index of the last entry in a replication message, or of the preceding entry if it is empty. 0 for other messages.
+   */
   readonly lastEntry: number;
-  /** The sender says that its log is durable up to this index (in an epoch's leader's version); 0: it says nothing. */
+  /**
+   * The index up to which the sender claims that its log is durable (and matches the leader's, in an acknowledgement).
+   * 0 if it makes no claim.
+   */
   readonly holds: number;
-  /** Epoch of the sender's entry at `holds`, where the message names it. */
+  /** Epoch of the sender's entry at index `holds`, or null if the message does not include it. */
   readonly holdsEpoch: number | null;
-  /** The sender helps elect nobody but the receiver for this long, not even after a restart; ms, 0: no promise. */
+  /**
+   * Lease promise in ms: for this long the sender helps to elect only the receiver, even after a restart. 0 if there is
+   * none.
+   */
   readonly promiseMs: number;
 }
 
 export interface InspectedState {
   readonly epoch: number;
-  /** Whom the member voted for in `epoch`; 0n: nobody. */
+  /** The candidate that the member voted for in `epoch`, or 0n if it has not voted. */
   readonly vote: MemberId;
-  /** How long a promise to help elect nobody else is honoured after a restart; ms, 0: there is none. */
+  /** How long the member honors a lease promise after a restart, in ms. 0 if there is none. */
   readonly promiseMs: number;
 }
 
-/** How to look into the bytes of one protocol. Both give null for bytes that are none of the protocol's. */
+/** Decodes the bytes of one protocol. Both functions return null for bytes that they do not recognize. */
 export interface EngineInspector {
   /** @param bytes a message, or its first piece. */
   readonly message: (bytes: Uint8Array) => InspectedMessage | null;
-  /** @param bytes as in `Write.state`. */
+  /** @param bytes the encoded hard state (`Write.state`). */
   readonly state: (bytes: Uint8Array) => InspectedState | null;
 }

@@ -1,13 +1,13 @@
-/** What a lease rests on, whatever the engine. */
+/** Tests the safety of leader leases in every engine. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { engines } from "./engines.ts";
 import { Cluster } from "./testing/cluster.ts";
 
-describe("a leader whose peers have longer election timeouts, and promise as much", () => {
+describe("a leader whose peers have longer election timeouts and make longer lease promises", () => {
   for (const [name, kind] of engines) {
-    it(`allows for the drift of its clock all the same (${name})`, () => {
-      // A clock 5 % slow loses 250 ms in 5 s; what is allowed for is 100 ms in each second.
+    it(`does not serve a stale read when its clock runs slow (${name})`, () => {
+      // A clock that is 5% slow loses 250 ms in 5 s. The configured drift allowance is 100 ms per second.
       const cluster = new Cluster(kind, {
         seed: 3,
         voters: [1n, 2n, 3n],
@@ -28,7 +28,8 @@ describe("a leader whose peers have longer election timeouts, and promise as muc
       cluster.runUntil(() => cluster.leader !== 1n && cluster.leader !== 0n, 10_000, "a new leader");
       const call = cluster.propose(cluster.elect(), new Uint8Array([7]));
       cluster.runUntil(() => cluster.isCommitted(call), 1_000, "a commit unknown to member 1");
-      // It goes on with this read, before anything that it missed: a stale answer would be a violation of "fresh reads".
+      // Member 1 resumes and handles this read before any message that it missed. Serving it would violate "fresh
+      // reads".
       cluster.member(1n).paused = false;
       cluster.read(1n);
       assert.deepEqual(cluster.readsDone, []);

@@ -1,8 +1,8 @@
-/** From a wish ("make these voters, remove those") to the memberships that bring it about. */
+/** Computes the memberships that implement a requested change. */
 import type { MemberId } from "../../environment.ts";
 import { ascending, isJoint, type Membership, type MembershipChange, validateMembership } from "./membership.ts";
 
-/** What a wish comes to. A joint membership is left by a second entry with `next`. */
+/** The result of `changeMembership`. For a joint change, a second log entry moves from `next` to `target`. */
 export type MembershipStep =
   | { readonly kind: "simple"; readonly next: Membership }
   | { readonly kind: "joint"; readonly next: Membership; readonly target: Membership }
@@ -10,8 +10,8 @@ export type MembershipStep =
   | { readonly kind: "invalid"; readonly reason: string };
 
 /**
- * Turns a wish into the next membership: in one step if at most one voter comes or goes (then any two majorities share
- * a member, thesis §4.1), else through a joint one. `current` must not be joint.
+ * Computes the next membership. If at most one voter is added or removed, the change takes a single step, because any
+ * two majorities then intersect (Raft thesis §4.1). Otherwise it uses joint consensus. `current` must not be joint.
  */
 export function changeMembership(current: Membership, change: MembershipChange): MembershipStep {
   if (isJoint(current))

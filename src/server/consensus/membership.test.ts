@@ -53,11 +53,11 @@ function quorums(membership: Membership): Set<bigint>[] {
 }
 
 describe("quorums", () => {
-  it("needs more than half", () => {
+  it("a majority is more than half", () => {
     assert.deepEqual([1, 2, 3, 4, 5].map(majority), [1, 2, 2, 3, 3]);
   });
 
-  it("an empty set of voters agrees, so a membership that is not joint has no special case", () => {
+  it("an empty voter set always agrees, so a non-joint membership needs only one majority", () => {
     assert.equal(
       hasQuorum(createMembership([1n, 2n, 3n]), (id) => id !== 3n),
       true,
@@ -84,7 +84,7 @@ describe("quorums", () => {
     );
   });
 
-  // Scenario 8 [openraft#1802]: the count is made anew each time, and agrees with the definition.
+  // Scenario 8 [openraft#1802]: the result is recomputed on each call and matches the definition of a quorum.
   it("scenario 8: quorumReached is the highest index that a quorum holds", () => {
     fc.assert(
       fc.property(joint, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (membership, reached) => {
@@ -102,7 +102,7 @@ describe("quorums", () => {
     );
   });
 
-  it("counts votes: won, lost for good, or open", () => {
+  it("tallies an election as won, lost or pending", () => {
     const three = createMembership([1n, 2n, 3n]);
     const votes = (given: Record<string, boolean>) => voteOutcome(three, (id) => given[String(id)] ?? null);
     assert.equal(votes({ 1: true }), "pending");
@@ -112,7 +112,7 @@ describe("quorums", () => {
   });
 
   // Scenario 23 [etcd-io/raft#372], thesis §4.1 and §4.3.
-  it("scenario 23: any quorum of one membership meets any quorum of the one before and after it", () => {
+  it("scenario 23: the quorums of consecutive memberships intersect", () => {
     fc.assert(
       fc.property(nonJoint, change, (from, request) => {
         const step = changeMembership(from, request);
@@ -140,7 +140,7 @@ describe("quorums", () => {
 describe("changing a membership", () => {
   const three = createMembership([1n, 2n, 3n], [7n]);
 
-  it("goes in one step when at most one voter changes", () => {
+  it("takes one step when at most one voter changes", () => {
     const added = changeMembership(three, { set: [{ id: 4n, role: "voter" }], remove: [] });
     assert.deepEqual(added, { kind: "simple", next: createMembership([1n, 2n, 3n, 4n], [7n]) });
     const promoted = changeMembership(three, { set: [{ id: 7n, role: "voter" }], remove: [] });
@@ -151,7 +151,7 @@ describe("changing a membership", () => {
     assert.deepEqual(removed, { kind: "simple", next: createMembership([1n, 3n]) });
   });
 
-  it("goes through a joint membership when more change, and demoted voters become learners only after it", () => {
+  it("uses joint consensus when several voters change, and demotes voters only on leaving it", () => {
     const step = changeMembership(three, {
       set: [
         { id: 3n, role: "learner" },
@@ -166,14 +166,14 @@ describe("changing a membership", () => {
     assert.ok(isVoter(step.next, 2n) && isVoter(step.next, 9n) && isMember(step.next, 7n) && !isVoter(step.next, 7n));
   });
 
-  it("setting a role that a member has changes nothing", () => {
+  it("assigning a member its current role changes nothing", () => {
     assert.deepEqual(changeMembership(three, { set: [{ id: 1n, role: "voter" }], remove: [] }), {
       kind: "simple",
       next: three,
     });
   });
 
-  it("refuses what cannot work, naming the member", () => {
+  it("rejects invalid changes with a reason", () => {
     assert.deepEqual(changeMembership(three, { set: [], remove: [8n] }), { kind: "unknown", member: 8n });
     const none = changeMembership(createMembership([1n]), { set: [], remove: [1n] });
     assert.ok(none.kind === "invalid" && none.reason.includes("no voter would be left"));
@@ -185,7 +185,7 @@ describe("changing a membership", () => {
     assert.ok(again.kind === "invalid" && again.reason.includes("joint"));
   });
 
-  it("createMembership throws what is wrong", () => {
+  it("createMembership throws for an invalid membership", () => {
     assert.throws(() => createMembership([]), /no voter would be left/);
     assert.throws(() => createMembership([1n, 1n]), /listed twice/);
     assert.throws(() => createMembership([1n], [1n]), /both a voter and a learner/);
@@ -193,8 +193,8 @@ describe("changing a membership", () => {
   });
 });
 
-describe("memberships as bytes", () => {
-  it("come back as they were, with their context", () => {
+describe("membership encoding", () => {
+  it("round-trips a membership and its context", () => {
     fc.assert(
       fc.property(joint, fc.uint8Array({ maxLength: 30 }), (membership, context) => {
         assert.deepEqual(decodeMembership(encodeMembership(membership)), membership);
@@ -206,7 +206,7 @@ describe("memberships as bytes", () => {
     assert.deepEqual(decodeMembership(encodeMembership(emptyMembership)), emptyMembership);
   });
 
-  it("name at most 1024 members in a list", () => {
+  it("allows at most 1024 members per list", () => {
     const full = createMembership(Array.from({ length: maxMembers }, (_, i) => BigInt(i + 1)));
     assert.deepEqual(decodeMembership(encodeMembership(full)), full);
     assert.throws(() => createMembership([...full.voters, 5000n]), /1025 members in one list: the limit is 1024/);
@@ -214,7 +214,7 @@ describe("memberships as bytes", () => {
     assert.throws(() => decodeMembership(tooMany), DecodeError);
   });
 
-  it("anything else is a DecodeError", () => {
+  it("throws DecodeError for malformed input", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         try {

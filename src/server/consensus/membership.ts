@@ -1,8 +1,9 @@
 /**
- * Who takes part in a group's decisions: a value type with joint majorities (Raft thesis §4.3), shared by all engines.
+ * The membership (configuration) of a cluster and its quorum rules, including joint consensus (Raft thesis §4.3).
+ * Shared by all engines.
  *
- * While a change is under way two sets of voters exist and a decision needs a majority of each. An empty second set
- * counts as agreed, so that no caller has a special case.
+ * A joint membership has two voter sets, and a decision needs a majority of each. An empty set always agrees, so
+ * callers need no special case for a membership that is not joint.
  */
 import type { MemberId } from "../../environment.ts";
 import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
@@ -12,7 +13,7 @@ export interface Membership {
   readonly voters: readonly MemberId[];
   /** The outgoing voters of a joint membership; empty otherwise. */
   readonly outgoing: readonly MemberId[];
-  /** Receive the log, do not vote. */
+  /** Members that receive the log but do not vote. */
   readonly learners: readonly MemberId[];
   /** Voters of `outgoing` only that become learners when the joint membership is left. */
   readonly learnersNext: readonly MemberId[];
@@ -21,8 +22,8 @@ export interface Membership {
 export type MemberRole = "voter" | "learner";
 
 /**
- * A wish, in terms of single members: the engine turns it into one or two memberships (joint when more than one voter
- * changes). Setting a member to the role it has is no error and changes nothing.
+ * A requested change, per member. The engine turns it into one membership, or into two (the first one joint) if more
+ * than one voter changes. Assigning a member its current role has no effect.
  */
 export interface MembershipChange {
   readonly set: readonly { readonly id: MemberId; readonly role: MemberRole }[];
@@ -31,13 +32,13 @@ export interface MembershipChange {
 
 export const emptyMembership: Membership = { voters: [], outgoing: [], learners: [], learnersNext: [] };
 
-/** The most members one membership may name in any of its lists: a limit for decoders, far above sensible sizes. */
+/** Maximum length of each list in a membership. It protects decoders and is far above any practical cluster size. */
 export const maxMembers = 1024;
 
 /** Orders member ids, for the sorted lists of a membership. */
 export const ascending = (a: MemberId, b: MemberId): number => (a < b ? -1 : a > b ? 1 : 0);
 
-/** A membership that is not joint, from ids in any order. Throws what `membershipFault` finds. */
+/** Creates a non-joint membership from IDs in any order. Throws a RangeError if `validateMembership` rejects it. */
 export function createMembership(voters: Iterable<MemberId>, learners: Iterable<MemberId> = []): Membership {
   const membership = {
     voters: [...voters].sort(ascending),
@@ -50,7 +51,7 @@ export function createMembership(voters: Iterable<MemberId>, learners: Iterable<
   return membership;
 }
 
-/** Whether two voter sets are in force. */
+/** Whether the membership has two voter sets. */
 export function isJoint(membership: Membership): boolean {
   return membership.outgoing.length > 0;
 }
@@ -60,12 +61,12 @@ export function isVoter(membership: Membership, id: MemberId): boolean {
   return membership.voters.includes(id) || membership.outgoing.includes(id);
 }
 
-/** Whether the member takes part at all. */
+/** Whether the member is a voter or a learner. */
 export function isMember(membership: Membership, id: MemberId): boolean {
   return isVoter(membership, id) || membership.learners.includes(id);
 }
 
-/** Everyone who receives the log: voters of both sets and learners, sorted. */
+/** Returns the sorted IDs of all members that receive the log: the voters of both sets and the learners. */
 export function allMembers(membership: Membership): MemberId[] {
   const ids = new Set([...membership.voters, ...membership.outgoing, ...membership.learners]);
   return [...ids].sort(ascending);
@@ -106,7 +107,10 @@ export function hasQuorum(membership: Membership, agrees: (id: MemberId) => bool
   return majorityAgrees(membership.voters, agrees) && majorityAgrees(membership.outgoing, agrees);
 }
 
-/** Votes so far: agreed, agreement no longer possible, or open. `vote` gives null for who has not answered. */
+/**
+ * Tallies an election. It is "lost" once a quorum is impossible. `vote` returns null for a voter that has not
+ * responded.
+ */
 export function voteOutcome(
   membership: Membership,
   vote: (id: MemberId) => boolean | null,
@@ -116,9 +120,9 @@ export function voteOutcome(
 }
 
 /**
- * The highest number that a quorum has reached, if each voter has reached `reached(id)`. Counted anew on each call: a
- * remembered order is how a quorum too small once committed an entry (openraft#1802).
- * An empty membership gives Infinity.
+ * Returns the highest value that a quorum has reached, given each voter's value `reached(id)`, or Infinity for an empty
+ * membership. The values are sorted on every call, because a cached order can commit an entry without a quorum
+ * (openraft#1802).
  */
 export function quorumReached(membership: Membership, reached: (id: MemberId) => number): number {
   return Math.min(majorityReached(membership.voters, reached), majorityReached(membership.outgoing, reached));
@@ -141,7 +145,7 @@ function majorityReached(ids: readonly MemberId[], reached: (id: MemberId) => nu
   return values[majority(ids.length) - 1] as number;
 }
 
-/** What is wrong with a membership that is to take effect, in words, or null. The empty one is faulty. */
+/** Returns the reason why a membership is invalid, or null if it is valid. The empty membership is invalid. */
 export function validateMembership(membership: Membership): string | null {
   const { voters, outgoing, learners, learnersNext } = membership;
   if (voters.length === 0) return "no voter would be left: name at least one member as voter";
@@ -176,14 +180,14 @@ export function describeMembership(membership: Membership): string {
 }
 
 /*
- * As bytes, for the log, for snapshots and for the wire (little endian):
+ * Encoding, used in the log, in snapshots and on the wire (little endian):
  *
  *     membership = version u8 (1) | 4 x count u16 | ids u64, list after list: voters, outgoing, learners, learnersNext
  *     entry data = length of membership u32 | membership | context, to the end
  */
 const version = 1;
 
-/** What a membership entry carries: the membership that takes effect, and words for the state machine about it. */
+/** The payload of a membership entry: the new membership, and data about it for the state machine. */
 export interface MembershipEntry {
   readonly membership: Membership;
   /** Opaque to the engine: names and addresses. Empty for the second half of a joint change. */
@@ -211,7 +215,10 @@ export function encodeMembership(membership: Membership): Uint8Array {
   return writer.finish();
 }
 
-/** @throws DecodeError if the bytes are no membership; the empty one (a member that has not joined yet) is allowed. */
+/**
+ * @throws DecodeError if the membership is invalid. The empty membership of a member that has not joined yet is
+ * allowed.
+ */
 export function decodeMembership(bytes: Uint8Array): Membership {
   const reader = new ByteReader(bytes);
   const actualVersion = reader.u8();
@@ -231,7 +238,7 @@ export function decodeMembership(bytes: Uint8Array): Membership {
   return membership;
 }
 
-/** The data of an entry of kind `membership`. */
+/** Encodes the data of an entry of kind `membership`. */
 export function encodeMembershipEntry(entry: MembershipEntry): Uint8Array {
   const size = encodedSize(entry.membership);
   const writer = new ByteWriter(4 + size + entry.context.length);
@@ -241,7 +248,9 @@ export function encodeMembershipEntry(entry: MembershipEntry): Uint8Array {
   return writer.finish();
 }
 
-/** @throws DecodeError if the data is no membership entry, or its membership is empty. `context` is a view. */
+/**
+ * @throws DecodeError if the data is malformed or the membership is empty. The returned `context` is a view of `data`.
+ */
 export function decodeMembershipEntry(data: Uint8Array): MembershipEntry {
   const reader = new ByteReader(data);
   const membership = decodeMembership(reader.raw(reader.u32()));

@@ -32,8 +32,8 @@ const start: EngineStart = {
 };
 const options = (id: MemberId) => ({ ...defaultEngine, id, seed: 3 });
 
-describe("a watched engine", () => {
-  it("does what the engine does, and its owner gets the very effects", () => {
+describe("an observed engine", () => {
+  it("behaves like the wrapped engine, and passes the same effects to the observer and the caller", () => {
     const recorder = new RecordingObserver();
     const engine = withObserver(raftProtocol, recorder).create(options(1n), start, 0);
     const plain = raftProtocol.create(options(1n), start, 0);
@@ -47,7 +47,7 @@ describe("a watched engine", () => {
     assert.equal(engine.entryAt(1), start.entries[0]);
   });
 
-  it("tells of each start, input and drain, with the member's life", () => {
+  it("reports each start, input and drain with the member's incarnation", () => {
     const recorder = new RecordingObserver();
     const kind = withObserver(raftProtocol, recorder);
     kind.create(options(1n), start, 0).step({ type: "tick" }, 5);

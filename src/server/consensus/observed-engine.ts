@@ -1,25 +1,28 @@
 /**
- * An engine that tells an observer what goes in and what comes out, and is otherwise the engine it was.
+ * Wraps an engine and reports its inputs and effects to an observer, without changing its behavior.
  *
- * The observer looks on after the fact: it sees the engine's state after each input and the effects that its owner gets.
- * What it throws comes out of the call it was told of.
+ * The observer is called after the engine, so it sees the state after each input and the effects that the owner
+ * receives. An exception from the observer propagates to the engine's caller.
  */
 import type { MemberId } from "../../environment.ts";
 import type { Effects, Engine, EngineOptions, EngineStart, Entry, Input, Status } from "./engine.ts";
 import type { EngineKind } from "./engines.ts";
 
 export interface EngineObserver {
-  /** A member's engine was made. `life` counts from 1, by member; what is told of an earlier life is over. */
+  /**
+   * Called when a member's engine is created. `incarnation` counts that member's starts from 1; earlier incarnations
+   * have ended.
+   */
   started(id: MemberId, incarnation: number, start: EngineStart, engine: Engine, options: EngineOptions): void;
-  /** It took an input; its status and its log are those after it. `now` on the member's own clock. */
+  /** Called after the engine has processed an input. `now` is on the member's own clock. */
   stepped(id: MemberId, incarnation: number, input: Input, now: number): void;
-  /** Its owner took these effects, and will carry them out after this. */
+  /** Called when the owner drains the effects, before it performs them. */
   drained(id: MemberId, incarnation: number, effects: Effects, status: Status): void;
 }
 
 /**
- * The same kind of engine under observation. One call watches one group: members are told apart by their ids, lives are
- * counted from this call on.
+ * Returns an engine kind whose engines report to `observer`. Call it once per cluster: members are identified by ID,
+ * and their incarnations are counted from this call.
  */
 export function withObserver(kind: EngineKind, observer: EngineObserver): EngineKind {
   const incarnations = new Map<MemberId, number>();

@@ -8,7 +8,7 @@ const DELAY_MS = 200;
 
 for (const [name, kind] of engines) {
   describe(`deferred replication (${name})`, () => {
-    /** A cluster whose leader has timed its followers, one of which is slower. */
+    /** Starts a cluster with a fast and a slow follower, and lets the leader measure their round-trip times. */
     function start({ watchers = false, networkMs = 1 } = {}) {
       const voters = [1n, 2n, 3n];
       const cluster = new Cluster(kind, { seed: 1, voters, engine: { commitNoticeMs: DELAY_MS } });
@@ -35,7 +35,7 @@ for (const [name, kind] of engines) {
       cluster.runUntil(() => cluster.agree([fast, slow]), 1.5 * DELAY_MS, "all have applied");
     });
 
-    it("falls back to the other follower, and stops relying on a silent one", () => {
+    it("falls back to the slower follower if the faster one stops responding", () => {
       const { cluster, fast, commit } = start();
       cluster.pause(fast);
       commit();
@@ -44,7 +44,7 @@ for (const [name, kind] of engines) {
       assert.ok(cluster.time - startedAt < DELAY_MS / 2);
     });
 
-    it("updates a follower at once for its read or proposal", () => {
+    it("updates a follower immediately when it forwards a read or a proposal", () => {
       const { cluster, leader, slow, commit } = start();
       commit();
       cluster.read(slow);

@@ -1,4 +1,4 @@
-/** What a learner must have before it may vote, whatever the engine. */
+/** Tests, for every engine, how far a learner must have caught up to be promoted. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { engines } from "./engines.ts";
@@ -8,7 +8,7 @@ const MESSAGE_BYTES = 1_000;
 
 describe("a learner that keeps up with writes larger than a message", () => {
   for (const [name, kind] of engines) {
-    it(`is promoted while one is on its way, not while it lacks more than may be (${name})`, () => {
+    it(`is promoted with one write in flight, but not while it lags by more than maxInflightBytes (${name})`, () => {
       const cluster = new Cluster(kind, {
         seed: 1,
         voters: [1n, 2n, 3n],

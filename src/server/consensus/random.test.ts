@@ -8,13 +8,13 @@ const draw = (seed: number, count: number): number[] => {
 };
 
 describe("SeededRandom", () => {
-  it("gives the same numbers for the same seed, on every machine", () => {
+  it("yields the same sequence for the same seed, and different sequences for different seeds", () => {
     assert.deepEqual(draw(42, 5), draw(42, 5));
     assert.notDeepEqual(draw(42, 5), draw(43, 5));
     assert.notDeepEqual(draw(0, 5), draw(1, 5));
   });
 
-  it("spreads over the whole range, from neighbouring seeds too", () => {
+  it("distributes the first values of consecutive seeds evenly", () => {
     const firsts = Array.from({ length: 4000 }, (_, seed) => draw(seed, 1)[0] as number);
     assert.equal(new Set(firsts).size, 4000);
     for (let part = 0; part < 8; part++) {
@@ -23,7 +23,7 @@ describe("SeededRandom", () => {
     }
   });
 
-  it("keeps its bounds", () => {
+  it("returns values within the requested bounds", () => {
     const random = new SeededRandom(7);
     for (let i = 0; i < 1000; i++) {
       const below = random.below(3);

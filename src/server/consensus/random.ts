@@ -1,7 +1,7 @@
 /**
- * The engines' only source of chance: a small generator that gives the same numbers for the same seed everywhere.
+ * The engines' only source of randomness: a small PRNG that yields the same sequence for a seed on every platform.
  *
- * The algorithm is sfc32 (Chris Doty-Humphrey, PractRand), started from one 32-bit seed through splitmix32.
+ * The algorithm is sfc32 (Chris Doty-Humphrey, PractRand), initialized from a 32-bit seed with splitmix32.
  */
 
 export class SeededRandom {
@@ -10,7 +10,7 @@ export class SeededRandom {
   #c: number;
   #counter = 1;
 
-  /** @param seed any number; its low 32 bits count. */
+  /** @param seed any number; only its low 32 bits are used. */
   constructor(seed: number) {
     let state = seed >>> 0;
     const mix = (): number => {
@@ -53,7 +53,7 @@ export class SeededRandom {
     return low + this.fraction() * (high - low);
   }
 
-  /** True with this probability. */
+  /** Returns true with the given probability. */
   chance(probability: number): boolean {
     return this.fraction() < probability;
   }

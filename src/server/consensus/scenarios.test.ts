@@ -1,10 +1,10 @@
 /**
- * Plays every script of `scenarios/`. A script fails if a statement in it does not hold, or if the engines do anything
- * else than what is recorded in it. After a change that is meant,
+ * Runs every script in `scenarios/`. A script fails if one of its assertions fails, or if the engines' behavior differs
+ * from its recorded output. After an intended change, update the recorded output with
  *
  *     QUORATE_GOLDEN=write node --test src/server/consensus/scenarios.test.ts
  *
- * records anew; the difference then shows in review what the change does.
+ * and review the diff.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -38,8 +38,8 @@ describe("scenarios", () => {
   }
 });
 
-describe("the pages about scenarios", () => {
-  it("the language's reference is what the player reads", () => {
+describe("scenario documentation", () => {
+  it("the README's language reference matches the generated one", () => {
     const text = read("README.md");
     const [before = ""] = text.split(/(?<=-->\n)/);
     const expected = `${before}\n${reference()}\n`;
@@ -47,7 +47,7 @@ describe("the pages about scenarios", () => {
     else assert.equal(text, expected);
   });
 
-  it("the table of known failures names each script in the rows of its numbers", () => {
+  it("the table of known failures lists each script under its scenario numbers", () => {
     const rows =
       read("scenarios.md", new URL("../../../docs/internals/", import.meta.url)).match(/^\| \d+ \|.*$/gm) ?? [];
     const inTable = rows.flatMap((row) => {

@@ -1,9 +1,9 @@
 /**
- * Random lives of whole clusters. A fixed set of seeds runs with the unit tests; more with
+ * Randomized runs of whole clusters. The unit tests run a fixed set of seeds. To run more:
  *
- *     QUORATE_SEEDS=1000:5000 node --test src/server/consensus/swarm.test.ts      5000 seeds from 1000 on
+ *     QUORATE_SEEDS=1000:5000 node --test src/server/consensus/swarm.test.ts      # 5000 seeds, starting at 1000
  *
- * A failure names its seed, which alone brings the same run back.
+ * A failure reports its seed, which is enough to reproduce the run.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -13,11 +13,11 @@ import { drawPlan, runSwarm } from "./testing/swarm.ts";
 const [first = 1, count = 200] = (process.env.QUORATE_SEEDS ?? "1:200").split(":").map(Number);
 
 describe("swarm", () => {
-  it("the same seed is the same run", () => {
+  it("is deterministic for a given seed", () => {
     assert.deepEqual(runSwarm(raftProtocol, drawPlan(7)), runSwarm(raftProtocol, drawPlan(7)));
   });
 
-  it(`raft survives seeds ${first} to ${first + count - 1}`, () => {
+  it(`raft passes seeds ${first} to ${first + count - 1}`, () => {
     assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
     let committed = 0;
     let reads = 0;
@@ -26,7 +26,7 @@ describe("swarm", () => {
       committed += result.committed;
       reads += result.reads;
     }
-    // A swarm in which nothing happens proves nothing.
+    // Guard against runs that pass only because they made no progress.
     assert.ok(committed > 10 * count && reads > 5 * count, `${committed} entries and ${reads} reads in ${count} runs`);
   });
 });

@@ -28,25 +28,27 @@ import { EngineStatus } from "./status.ts";
 import { StatusWatch } from "./status-watch.ts";
 import { onTransfer } from "./transfer.ts";
 
-/** The slower peers may not have been sent the last applied entries yet. */
+/**
+ * Number of recently applied entries that stay out of the arena, because slower peers may not have been sent them yet.
+ */
 const UNPACKED_ENTRIES = 8;
 
-/** What a protocol supplies, as functions over its state `S`, its leader state `L` and its pre-step values `B`. */
+/** The functions that a protocol supplies, over its state `S`, its leader state `L` and its pre-step state `B`. */
 export interface Protocol<S, L, B> {
   onMessage(s: S, from: MemberId, bytes: Uint8Array): void;
-  /** `s.writes.durable` has advanced. */
+  /** Called when `s.writes.durable` has advanced. */
   onDurable(s: S): void;
-  /** Entries were dropped from memory. The peers drop theirs at about the same index. */
+  /** Called after entries were dropped from memory. The peers drop theirs at about the same index. */
   onTrimmed?(s: S): void;
   onSnapshotReceived(s: S, from: MemberId, snapshot: SnapshotMeta): void;
   onSnapshotSent(s: S, to: MemberId, index: number, ok: boolean): void;
   onLinkLost(s: S, peer: MemberId): void;
   onLinkUp(s: S, peer: MemberId): void;
 
-  /** A tick while `s.lead` is null. */
+  /** Handles a tick while `s.lead` is null. */
   tickElection(s: S): void;
   tickLeader(s: S, lead: L): void;
-  /** Replaces the first tick after the process was paused. */
+  /** Called instead of the first tick after the process was paused. */
   afterPause(s: S): void;
   resign(s: S, lead: L, reason: string): void;
 
@@ -62,7 +64,7 @@ export interface Protocol<S, L, B> {
   /** `effects()` calls one of these two, so that a batch of steps shares its messages. */
   sendAcknowledgement(s: S): void;
   sendAsLeader(s: S, lead: L): void;
-  /** The value of `Effects.wakeAt`. */
+  /** Returns the value of `Effects.wakeAt`. */
   wakeTime(s: S): number | null;
 }
 
@@ -127,7 +129,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     });
   }
 
-  /** A view: read it before the next step. */
+  /** The current status. Valid only until the next step. */
   get status(): Status {
     this.#status ??= new EngineStatus(this.#state);
     return this.#status;
@@ -198,7 +200,9 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     else this.#protocol.tickLeader(s, s.lead);
   }
 
-  /** A member whose disk is stalled resigns if it leads, and does not campaign. */
+  /**
+   * Detects a stalled disk. A member with a stalled disk does not campaign, and steps down unless it is the only voter.
+   */
   #checkDisk(): void {
     const s = this.#state;
     const oldest = s.writes.oldestIssuedAt;
@@ -214,7 +218,10 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     }
   }
 
-  /** Returns the leadership if this member can append an entry in `epoch`. Otherwise refuses request `id`. */
+  /**
+   * Returns the leader state if this member can append an entry in `epoch`. Otherwise refuses request `id` and returns
+   * null.
+   */
   #leadershipOrRefuse(id: number, epoch: number): L | null {
     const s = this.#state;
     const { leading: lead, out } = s;

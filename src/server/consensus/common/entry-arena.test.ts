@@ -8,7 +8,7 @@ function entry(index: number, size: number): Entry {
   return { epoch: 1 + (index >> 4), index, kind: EntryKind.command, data: new Uint8Array(size).fill(index) };
 }
 
-test("packing changes no entry, including those read before their block was released", () => {
+test("packing preserves all entries, including those read before their block was released", () => {
   const steps = fc.array(fc.tuple(fc.nat(20), fc.nat(30), fc.nat(30)), { minLength: 200, maxLength: 250 });
   fc.assert(
     fc.property(steps, (drawn) => {
@@ -31,7 +31,7 @@ test("packing changes no entry, including those read before their block was rele
   );
 });
 
-test("a packed entry drops its own buffer, and uses a released block", () => {
+test("packing copies an entry into the arena, and reuses a released block", () => {
   const log = new EntryLog({ epoch: 0, index: 0 }, [], 64);
   for (let index = 1; index <= 5; index++) log.append(entry(index, 16));
   log.pack(4);

@@ -51,7 +51,9 @@ export class EntryArena {
     this.#blockBytes = blockBytes;
   }
 
-  /** Takes entries in ascending order. A large one is returned as it is. */
+  /**
+   * Copies an entry's data into the arena. Entries must be passed in index order. A large entry is returned unchanged.
+   */
   pack(entry: Entry): Entry | PackedEntry {
     const size = entry.data.length;
     if (size > this.#blockBytes / 4) return entry;
@@ -67,7 +69,7 @@ export class EntryArena {
     return new PackedEntry(entry, block, start);
   }
 
-  /** Entries up to this index have left the log. */
+  /** Releases the blocks that hold only entries up to `index`, which have left the log. */
   release(index: number): void {
     const count = this.#blocks.findLastIndex(({ lastIndex }) => lastIndex <= index) + 1;
     for (const { bytes, isShared } of this.#blocks.splice(0, count)) {

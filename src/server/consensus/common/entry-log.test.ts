@@ -11,7 +11,7 @@ const logOf = (...epochs: number[]): EntryLog =>
   );
 
 describe("EntryLog", () => {
-  it("knows its entries, its base and its bytes", () => {
+  it("reports its index range, epochs and size", () => {
     const log = logOf(1, 1, 2);
     assert.deepEqual([log.firstIndex, log.lastIndex, log.lastEpoch, log.bytes], [1, 3, 2, 12]);
     assert.deepEqual(
@@ -24,13 +24,13 @@ describe("EntryLog", () => {
     assert.equal(log.bytesFrom(2), 8);
   });
 
-  it("takes only what follows, in epochs that do not fall", () => {
+  it("rejects an entry that leaves a gap or has a lower epoch", () => {
     const log = logOf(1, 2);
     assert.throws(() => log.append(command(2, 4)), /entry 4 of epoch 2 does not follow the last entry 2 of epoch 2/);
     assert.throws(() => log.append(command(1, 3)), /entry 3 of epoch 1 does not follow/);
   });
 
-  it("drops its end, forgets its beginning, starts anew", () => {
+  it("supports truncation, compaction and reset", () => {
     const log = logOf(1, 1, 2, 2, 3);
     log.truncateFrom(5);
     assert.deepEqual([log.lastIndex, log.lastEpoch, log.bytes], [4, 2, 16]);
@@ -44,7 +44,7 @@ describe("EntryLog", () => {
     assert.deepEqual([log.firstIndex, log.lastIndex, log.lastEpoch, log.bytes], [21, 20, 9, 0]);
   });
 
-  it("cuts by bytes, but always gives one entry", () => {
+  it("limits a slice by size, but returns at least one entry if any remain", () => {
     const log = logOf(1, 1, 1);
     const each = 4 + entryOverheadBytes;
     assert.equal(log.sliceBytes(1, 2 * each).length, 2);
@@ -61,7 +61,7 @@ describe("EntryLog", () => {
     assert.equal(log.isUpToDate({ epoch: 1, index: 9 }), false);
   });
 
-  it("finds where another log may still agree", () => {
+  it("finds the last index whose epoch is at most a given epoch", () => {
     const epochs = fc.array(fc.nat(2), { minLength: 1, maxLength: 30 }).map((steps) => {
       let epoch = 1;
       return steps.map((step) => (epoch += step));

@@ -1,9 +1,10 @@
 /**
- * The entries a member holds in memory: a run of the log behind a known position.
+ * The in-memory part of the log: contiguous entries that follow a base position.
  *
- *     index   ... base | base+1 ... last
- *     here    position |  entries[0..n]        entries up to the newest snapshot may still be held (a tail for
- *                                              peers that lag a little), older ones are forgotten
+ *     index    ... base | base+1 ... last
+ *     stored   position | entries[0..n]
+ *
+ * Entries covered by the latest snapshot may be retained for slightly lagging peers. Older ones are discarded.
  */
 import { InvariantViolation } from "../../../errors.ts";
 import type { Entry, Position } from "../engine.ts";
@@ -14,12 +15,12 @@ const MAX_BLOCK_BYTES: number = 256 << 10;
 type StoredEntry = Entry | PackedEntry;
 
 export class EntryLog {
-  /** The position right before the first entry held: {0, 0}, or covered by a snapshot. */
+  /** The position just before the first entry in memory. {0, 0} if no entries have been discarded. */
   #base: Position;
   #entries: StoredEntry[];
   readonly #arena: EntryArena;
   #packedUpTo = 0;
-  /** Sum of the entries' data, in bytes. */
+  /** Total size of the entries' data, in bytes. */
   #bytes = 0;
 
   constructor(base: Position, entries: readonly Entry[], blockBytes: number = MAX_BLOCK_BYTES) {
@@ -58,7 +59,7 @@ export class EntryLog {
     return this.#entries[index - this.#base.index - 1];
   }
 
-  /** The epoch of the entry at an index, or null where the log does not reach. Known for the base, too. */
+  /** Returns the epoch at an index from the base to the last entry, or null outside that range. */
   epochAt(index: number): number | null {
     if (index === this.#base.index) return this.#base.epoch;
     return this.#storedAt(index)?.epoch ?? null;
@@ -68,7 +69,7 @@ export class EntryLog {
     return this.epochAt(position.index) === position.epoch;
   }
 
-  /** Whether a log that ends at this position is at least as complete as this one (paper §5.4.1). */
+  /** Whether a log that ends at `last` is at least as up to date as this one (Raft paper §5.4.1). */
   isUpToDate(last: Position): boolean {
     return last.epoch > this.lastEpoch || (last.epoch === this.lastEpoch && last.index >= this.lastIndex);
   }
@@ -91,7 +92,7 @@ export class EntryLog {
     for (const entry of this.#entries.splice(index - this.firstIndex)) this.#bytes -= sizeOf(entry);
   }
 
-  /** Forgets entries up to `index`. */
+  /** Discards the entries up to and including `index`. */
   compact(index: number): void {
     if (index > this.lastIndex)
       throw new InvariantViolation(`cannot discard entries up to ${index}: the log ends at ${this.lastIndex}`);
@@ -110,7 +111,7 @@ export class EntryLog {
     }
   }
 
-  /** Starts anew behind a snapshot. */
+  /** Discards all entries and restarts the log after `base`, the position of a snapshot. */
   reset(base: Position): void {
     this.#base = { epoch: base.epoch, index: base.index };
     this.#entries = [];
@@ -118,14 +119,16 @@ export class EntryLog {
     this.#arena.release(this.#packedUpTo);
   }
 
-  /** Entries from `from` to `to`, both included. */
+  /** Returns the entries from `from` to `to`, inclusive. */
   slice(from: number, to: number): Entry[] {
     if (!(from > this.#base.index && to <= this.lastIndex))
       throw new InvariantViolation(`entries ${from} to ${to} are not all in the log`);
     return this.#entries.slice(from - this.firstIndex, to - this.#base.index).map(unpacked);
   }
 
-  /** Entries from `from` on, as many as fit into `maxBytes` of data, but at least one if there is one. */
+  /**
+   * Returns the entries starting at `from` that fit in `maxBytes`, including overhead. The first may exceed the limit.
+   */
   sliceBytes(from: number, maxBytes: number): Entry[] {
     const start = from - this.firstIndex;
     let end = start;
@@ -138,7 +141,7 @@ export class EntryLog {
     return this.#entries.slice(start, end).map(unpacked);
   }
 
-  /** Data bytes of the entries from `from` on. */
+  /** Returns the total data size of the entries starting at `from`. */
   bytesFrom(from: number): number {
     let bytes = 0;
     for (let index = Math.max(from, this.firstIndex); index <= this.lastIndex; index++) {
@@ -148,9 +151,9 @@ export class EntryLog {
   }
 
   /**
-   * The last index up to `index` whose epoch is at most `epoch`: where two logs may still agree, if the other one's
-   * entry at `index` has this epoch. Epochs never fall along a log, so a binary search finds it; both sides skip whole
-   * epochs with it, and a long divergent tail costs one probe an epoch.
+   * Returns the last index up to `index` whose epoch is at most `epoch`. This is the last index at which this log can
+   * match another log whose entry at `index` has that epoch. Epochs never decrease along a log, so a binary search
+   * finds it. Leader and follower both use it to skip whole epochs, so a long divergent tail costs one probe per epoch.
    */
   findConflictByEpoch(index: number, epoch: number): number {
     let low = this.#base.index;
@@ -173,5 +176,5 @@ function sizeOf(stored: StoredEntry): number {
   return stored instanceof PackedEntry ? stored.size : stored.data.length;
 }
 
-/** What an entry costs beside its data, in memory and in a message: makes many empty entries count. */
+/** Per-entry overhead in memory and in a message, so that empty entries also count toward size limits. */
 export const entryOverheadBytes = 16;

@@ -1,6 +1,6 @@
 import type { MemberId } from "../../../environment.ts";
 
-/** A member id for log lines. */
+/** Formats a member ID in hexadecimal, for log messages. */
 export function formatId(id: MemberId): string {
   return id.toString(16);
 }

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { ForwardedReads, maxForwardedReads } from "./forwarded-reads.ts";
 
 describe("reads forwarded to the leader", () => {
-  it("share a question a turn, and its answer is taken once", () => {
+  it("share one request per batch, which can be completed only once", () => {
     const reads = new ForwardedReads(5);
     assert.ok(reads.add(1) && reads.add(2) && reads.hasUnsent);
     const token = reads.startRequest(100);
@@ -12,7 +12,7 @@ describe("reads forwarded to the leader", () => {
     assert.equal(reads.take(token), null);
   });
 
-  it("have tokens that no other life has", () => {
+  it("use different tokens in different incarnations", () => {
     const [a, b] = [new ForwardedReads(5), new ForwardedReads(6)];
     a.add(1);
     b.add(1);
@@ -22,7 +22,7 @@ describe("reads forwarded to the leader", () => {
     assert.ok(new ForwardedReads(0xffff_ffff).startRequest(0) < Number.MAX_SAFE_INTEGER);
   });
 
-  it("are overdue at their deadline, not before", () => {
+  it("expire at their deadline, not before", () => {
     const reads = new ForwardedReads(5);
     reads.add(1);
     const first = reads.startRequest(100);
@@ -34,7 +34,7 @@ describe("reads forwarded to the leader", () => {
     assert.deepEqual(reads.take(second), [2]);
   });
 
-  it("are given back whether they were asked for or not", () => {
+  it("are all returned by takeAll, whether sent or not", () => {
     const reads = new ForwardedReads(5);
     reads.add(1);
     reads.startRequest(100);
@@ -43,7 +43,7 @@ describe("reads forwarded to the leader", () => {
     assert.deepEqual(reads.takeAll(), []);
   });
 
-  it("are turned away when too many wait", () => {
+  it("are rejected when the queue is full", () => {
     const reads = new ForwardedReads(5);
     for (let id = 0; id < maxForwardedReads; id++) assert.ok(reads.add(id));
     assert.equal(reads.add(-1), false);

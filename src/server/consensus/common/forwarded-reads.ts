@@ -1,14 +1,16 @@
 /**
- * A follower's reads, for which it asks its leader: one question for all reads of a turn, by a token.
+ * The reads that a follower forwards to its leader. All reads of one batch of steps share a request, identified by a
+ * token.
  *
- * A token is unlike any of an earlier life, whose answers may still be on their way (etcd-io/etcd#20418), and is reused
- * only long after its deadline. A question or an answer that gets lost is noticed by the deadline.
+ * Tokens include the incarnation, because responses to requests from before a restart may still be in flight
+ * (etcd-io/etcd#20418). A token is reused only long after its deadline. A lost request or response is detected by the
+ * deadline.
  */
 
-/** The most reads of the owner that may wait to be asked for. */
+/** Maximum number of local reads that may wait to be forwarded. */
 export const maxForwardedReads = 65536;
 
-/** Tokens are below 2^53: 32 bits of incarnation, the rest counts. */
+/** A token is a 32-bit incarnation followed by a 20-bit counter, so it stays below 2^53. */
 const tokensPerIncarnation = 2 ** 20;
 
 interface PendingRequest {
@@ -19,17 +21,17 @@ interface PendingRequest {
 
 export class ForwardedReads {
   readonly #incarnation: number;
-  /** Asked for, by token, in the order of deadlines. */
+  /** Requests that await a response, by token, in deadline order. */
   readonly #inflight: Map<number, PendingRequest> = new Map();
   #unsent: number[] = [];
   #tokens = 0;
 
-  /** @param incarnation names this life of the member: 32 bits, not 0. */
+  /** @param incarnation a nonzero 32-bit number that identifies this run of the member. */
   constructor(incarnation: number) {
     this.#incarnation = incarnation;
   }
 
-  /** A read of this turn. False: too many wait. */
+  /** Queues a read for the next request. Returns false if the queue is full. */
   add(id: number): boolean {
     if (this.#unsent.length >= maxForwardedReads) return false;
     this.#unsent.push(id);
@@ -40,7 +42,7 @@ export class ForwardedReads {
     return this.#unsent.length > 0;
   }
 
-  /** The token to ask the leader with, for all reads of this turn. */
+  /** Groups all queued reads into one request, and returns its token. */
   startRequest(deadline: number): number {
     const token = this.#nextToken();
     this.#inflight.set(token, { ids: this.#unsent, deadline });
@@ -53,7 +55,9 @@ export class ForwardedReads {
     return this.#incarnation * tokensPerIncarnation + this.#tokens;
   }
 
-  /** The reads that an answer is for; null: it is none of this life's, or came too late. */
+  /**
+   * Removes a request and returns its read IDs. Returns null if the token has expired or is from another incarnation.
+   */
   take(token: number): readonly number[] | null {
     const request = this.#inflight.get(token);
     if (request === undefined) return null;
@@ -61,7 +65,7 @@ export class ForwardedReads {
     return request.ids;
   }
 
-  /** The reads whose answer is overdue. */
+  /** Removes and returns the reads whose deadline has passed. */
   takeExpired(now: number): readonly number[] {
     if (this.#inflight.size === 0) return [];
     const expired: number[] = [];
@@ -73,7 +77,7 @@ export class ForwardedReads {
     return expired;
   }
 
-  /** All of them: the leader they were meant for is no leader any more. */
+  /** Removes and returns all reads, sent or not. Used when the leader changes. */
   takeAll(): readonly number[] {
     if (this.#inflight.size === 0 && this.#unsent.length === 0) return [];
     const all = [...this.#inflight.values()].flatMap((request) => request.ids);

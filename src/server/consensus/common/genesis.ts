@@ -4,8 +4,8 @@ import { EntryKind, type Genesis } from "../engine.ts";
 import { encodeMembershipEntry, type Membership, validateMembership } from "../membership.ts";
 
 /**
- * What each initial member of a new cluster writes to its disk before its first start. Entry 1 of epoch 1 counts as
- * committed because all initial members are configured alike. A member that joins later starts empty.
+ * Returns what each initial member of a new cluster writes to its disk before its first start. Entry 1 of epoch 1
+ * counts as committed because all initial members have the same configuration. A member that joins later starts empty.
  * @param state the protocol's encoded state, with epoch and commit index 1.
  * @throws RangeError if the membership is invalid.
  */

@@ -11,7 +11,7 @@ import type { Role } from "../engine.ts";
 import { formatId } from "./format-id.ts";
 import type { EngineState } from "./state.ts";
 
-/** The values before a step. One instance is reused for all steps. */
+/** The state before a step. One instance is reused for all steps. */
 export class BasePreviousState {
   epoch = 0;
   role: Role = "follower";

@@ -6,7 +6,7 @@
  *
  * ZooKeeper instead activates a membership on commit, and a new leader has to find and finish a pending change. Here the
  * log alone determines the membership, so Zab's election, discovery and synchronisation need no extra rule. Quorums of
- * consecutive memberships intersect: a candidate that missed a committed one meets a member with a later history.
+ * consecutive memberships intersect: a candidate that missed a committed one must contact a member with a later history.
  */
 
 import { assert } from "../../../errors.ts";

@@ -5,7 +5,7 @@ import { LeaderReads, type ReadOrigin } from "./leader-reads.ts";
 const local = (id: number): ReadOrigin => ({ from: "owner", id });
 
 describe("reads at a leader", () => {
-  it("go from parked to fresh to the batch of a round, and count as they wait", () => {
+  it("are counted as waiting while parked or queued, and as one once batched", () => {
     const reads = new LeaderReads();
     reads.park(local(1));
     reads.add(local(2));
@@ -18,7 +18,7 @@ describe("reads at a leader", () => {
     assert.equal(reads.waiting, 1);
   });
 
-  it("are confirmed by their own round or a later one, never by an earlier", () => {
+  it("are confirmed by their own round or a later one, but not by an earlier one", () => {
     const reads = new LeaderReads();
     reads.add(local(1));
     reads.batch(7, 41);
@@ -30,13 +30,13 @@ describe("reads at a leader", () => {
     assert.equal(reads.waiting, 0);
   });
 
-  it("no round is kept for nobody", () => {
+  it("form no batch if none are queued when a round starts", () => {
     const reads = new LeaderReads();
     reads.batch(7, 41);
     assert.equal(reads.waiting, 0);
   });
 
-  it("are all given back at the end, wherever they wait", () => {
+  it("are all returned by takeAll, whether parked, queued or batched", () => {
     const reads = new LeaderReads();
     reads.add(local(3));
     reads.batch(1, 1);

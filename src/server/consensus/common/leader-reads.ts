@@ -1,18 +1,19 @@
 /**
- * The reads that wait at a leader for an index, on behalf of its owner or of a peer.
+ * The reads that wait at a leader for a read index, whether local or forwarded by a peer.
  *
- *     parked --(settled)--> fresh --(a round starts)--> batch of the round --(a quorum answered it)--> answered
+ *     parked --(first commit of the epoch)--> queued --(heartbeat round starts)--> batched --(quorum responds)--> confirmed
  *
- * All reads of a turn share a round. Whether a lease answers a read at once is its engine's business.
+ * All reads of one batch of steps share a heartbeat round. Lease reads are handled in reads.ts and are never queued
+ * here.
  */
 import type { MemberId } from "../../../environment.ts";
 
-/** Who asked for a read index: a read of this member's owner, or a peer on behalf of its own. */
+/** The origin of a read index request: this member's replica ("owner"), or a peer that forwarded its reads. */
 export type ReadOrigin =
   | { readonly from: "owner"; readonly id: number }
   | { readonly from: "peer"; readonly peer: MemberId; readonly token: number };
 
-/** Reads that one round confirms together. */
+/** Reads that are confirmed by the same heartbeat round. */
 export interface ReadBatch {
   readonly round: number;
   /** The commit index when the round started. */
@@ -20,20 +21,23 @@ export interface ReadBatch {
   readonly origins: readonly ReadOrigin[];
 }
 
-/** The most reads from peers that may wait at a leader: each is a whole turn of a peer's reads. More are turned away. */
+/**
+ * A leader refuses requests from peers once this many reads are waiting. Each request covers a batch of the peer's
+ * reads.
+ */
 export const maxPeerReads = 4096;
 
 const none: readonly never[] = Object.freeze([]);
 
 export class LeaderReads {
-  /** Arrived before the leadership was settled. */
+  /** Reads that arrived before the leader committed an entry of its epoch. */
   #parked: ReadOrigin[] = [];
-  /** Arrived in this turn; the turn's end starts a round for them. */
+  /** Reads that need a heartbeat round. The next `effects()` starts one. */
   #queued: ReadOrigin[] = [];
-  /** Waiting for a quorum to answer their round, oldest first. */
+  /** Batches that wait for a quorum to acknowledge their round, oldest first. */
   #batches: ReadBatch[] = [];
 
-  /** How many wait, where a batch counts as one. */
+  /** Number of waiting reads, counting each batch as one. */
   get waiting(): number {
     return this.#parked.length + this.#queued.length + this.#batches.length;
   }
@@ -62,12 +66,12 @@ export class LeaderReads {
     return queued;
   }
 
-  /** A round starts, after all fresh reads arrived: it will confirm them. */
+  /** Assigns all queued reads to a heartbeat round that is starting. */
   batch(round: number, index: number): void {
     if (this.#queued.length > 0) this.#batches.push({ round, index, origins: this.takeQueued() });
   }
 
-  /** The batches that are confirmed when a quorum has answered `round`. */
+  /** Removes and returns the batches that are confirmed once a quorum has acknowledged `round`. */
   takeConfirmed(round: number): readonly ReadBatch[] {
     let done = 0;
     for (const batch of this.#batches) {
@@ -77,7 +81,7 @@ export class LeaderReads {
     return done === 0 ? none : this.#batches.splice(0, done);
   }
 
-  /** Everyone that waits: the leadership is over. */
+  /** Removes and returns all waiting reads. Used when the leader steps down. */
   takeAll(): readonly ReadOrigin[] {
     const batched = this.#batches.flatMap((batch) => batch.origins);
     this.#batches = [];

@@ -8,7 +8,7 @@ const b = createMembership([1n, 2n]);
 const c = createMembership([2n]);
 
 describe("MembershipLog", () => {
-  it("the newest is in force, until its entry is dropped", () => {
+  it("the latest membership is active until its entry is truncated", () => {
     const log = new MembershipLog(a, 1);
     log.append(5, b);
     log.append(8, c);
@@ -22,7 +22,7 @@ describe("MembershipLog", () => {
     assert.throws(() => log.append(1, b), /does not follow/);
   });
 
-  it("forgets what was replaced behind a snapshot", () => {
+  it("compaction discards superseded memberships, and reset replaces all", () => {
     const log = new MembershipLog(emptyMembership, 0);
     log.append(1, a);
     log.append(5, b);
@@ -34,7 +34,7 @@ describe("MembershipLog", () => {
     assert.deepEqual([log.active, log.activeIndex], [c, 20]);
   });
 
-  it("knows which entry brought a membership", () => {
+  it("returns the index at which a membership took effect", () => {
     const log = new MembershipLog(a, 3);
     log.append(5, b);
     assert.deepEqual(
@@ -44,7 +44,7 @@ describe("MembershipLog", () => {
   });
 
   // Scenario 23 [cowsql/raft#150].
-  it("scenario 23: a member may stand until its removal is committed", () => {
+  it("scenario 23: a member may campaign until its removal is committed", () => {
     const log = new MembershipLog(b, 1);
     log.append(5, c);
     assert.equal(log.canCampaign(1n, 4), true);

@@ -1,8 +1,8 @@
 /**
- * Which membership is in force: the newest in the log, committed or not (thesis §4.1).
+ * Tracks the memberships in the log. The active one is the latest, whether committed or not (Raft thesis §4.1).
  *
- * A membership takes effect when its entry is appended, so dropping that entry must bring the one before back. The
- * entries of the log's tail are remembered here with their memberships; what lies behind a snapshot is the base.
+ * A membership takes effect when its entry is appended, so truncating that entry must restore the previous one. This
+ * class therefore records every membership entry in the log. The base is the membership of the compacted prefix.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -15,7 +15,7 @@ interface MembershipRecord {
 }
 
 export class MembershipLog {
-  /** Ascending by index, never empty: the first is in force at or before the log's first entry. */
+  /** Ascending by index, and never empty. The first record took effect at or before the log's first entry. */
   #records: MembershipRecord[];
 
   constructor(base: Membership, index: number) {
@@ -26,17 +26,17 @@ export class MembershipLog {
     return (this.#records.at(-1) as MembershipRecord).membership;
   }
 
-  /** Index of the entry that brought the active membership. */
+  /** Index of the active membership's entry. */
   get activeIndex(): number {
     return (this.#records.at(-1) as MembershipRecord).index;
   }
 
-  /** The membership in force once everything up to `index` is committed. */
+  /** Returns the membership in effect at `index`. */
   at(index: number): Membership {
     return this.#recordAt(index).membership;
   }
 
-  /** Index of the entry that brought the membership of `at(index)`; of the base, its own. */
+  /** Returns the index of the entry that introduced `at(index)`, or the base's index if that is the base membership. */
   indexAt(index: number): number {
     return this.#recordAt(index).index;
   }
@@ -63,7 +63,7 @@ export class MembershipLog {
     }
   }
 
-  /** Forgets memberships that were replaced at or before `index`. */
+  /** Discards the memberships that were superseded at or before `index`. */
   compact(index: number): void {
     while (this.#records.length > 1 && (this.#records[1] as MembershipRecord).index <= index) this.#records.shift();
   }
@@ -73,9 +73,9 @@ export class MembershipLog {
   }
 
   /**
-   * Whether the member may stand for election: it votes in the committed membership or in any later one. The leader
-   * that appended its own removal must be able to win again, because its log may be the longest (cowsql/raft#150); a
-   * member whose removal is committed must not.
+   * Whether the member may campaign, which requires it to be a voter in the committed membership or in a later one. A
+   * leader that appended its own removal must be able to win again, because its log may be the longest
+   * (cowsql/raft#150). A member whose removal is committed must not.
    */
   canCampaign(id: MemberId, commit: number): boolean {
     if (isVoter(this.at(commit), id)) return true;

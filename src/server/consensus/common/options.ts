@@ -1,4 +1,4 @@
-/** Refuses options that cannot work, before anything is started with them. */
+/** Validates engine options before an engine is created. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { EngineOptions } from "../engine.ts";
 
@@ -16,7 +16,7 @@ const positiveOptions = [
   "maxUncommittedBytes",
 ] as const;
 
-/** @throws QuorateError `CONFIG` naming the option, its value and what it should be. */
+/** @throws QuorateError `CONFIG` with the invalid option, its value and the allowed range. */
 export function checkOptions(options: EngineOptions): void {
   const { id, electionTimeoutMs, heartbeatIntervalMs, clockDriftMs, leaseReads, priority } = options;
   checkOption(id > 0n && id < 1n << 64n, `member id ${id} must be from 1 to 2^64-1`);

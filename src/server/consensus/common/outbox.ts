@@ -1,4 +1,4 @@
-/** What the steps since the last drain want done, gathered until `effects()` hands it out. */
+/** Accumulates the effects of steps until `effects()` drains them. */
 import type { Effects, Notice, Outbound, Refusal, SnapshotMeta } from "../engine.ts";
 
 export class Outbox {
@@ -14,7 +14,7 @@ export class Outbox {
     this.refused.push({ id, reason, detail });
   }
 
-  /** Hands everything out and is empty again. */
+  /** Returns the accumulated effects, combined with `rest`, and empties the outbox. */
   take(rest: Pick<Effects, "write" | "committed" | "statusChanged" | "wakeAt">): Effects {
     const { messages, reads, accepted, refused, sendSnapshot, notices, installSnapshot } = this;
     if (messages.length > 0) this.messages = [];

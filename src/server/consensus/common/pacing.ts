@@ -1,15 +1,17 @@
 /**
- * When a leader sends entries and the commit index to each peer.
+ * Decides when a leader sends entries and the commit index to each peer.
  *
- * Peers whose clients wait get both at once. Entries also go at once to as many fast peers as a quorum needs. The other
- * peers get them up to `commitNoticeMs` later, so that several commits share one message and one sync there. This only
- * delays messages, as the network may: the commit rule is unaffected.
+ * Peers with waiting clients get both immediately. Entries also go immediately to as many fast peers as a quorum needs.
+ * The other peers get them up to `commitNoticeMs` later, so that several commits share one message and one fsync. This
+ * only delays messages, as the network may, so the commit rule is unaffected.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { BaseProgress } from "./progress.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
-/** With more uncommitted bytes, the cost of a message is small compared with that of its data. */
+/**
+ * Above this many uncommitted bytes nothing is deferred, because the per-message cost is small compared with the data.
+ */
 const MAX_DEFERRED_BYTES = 4096;
 
 /** A protocol's replication messages. */
@@ -19,7 +21,7 @@ export interface Sender<S, L, P> {
   sendCommit(s: S, p: P, lead: L): void;
 }
 
-/** Sends what is due, and sets `lead.noticeAt` to the time when the rest is. */
+/** Sends the messages that are due, and sets `lead.noticeAt` to when the next deferred one is due. */
 export function sendPaced<S extends EngineState, L extends BaseLeadership<P>, P extends BaseProgress>(
   s: S,
   lead: L,

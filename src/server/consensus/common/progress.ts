@@ -1,13 +1,16 @@
-/** What a leader tracks for each peer in every protocol. The state transitions are in each protocol's progress.ts. */
+/**
+ * The leader's per-peer replication state, common to all protocols. The state transitions are in each protocol's
+ * progress.ts.
+ */
 
 import type { MemberId } from "../../../environment.ts";
 import { RoundTrip } from "./round-trip.ts";
 
 const BURST_MESSAGES = 4;
 
-/** The conditions for trusting a peer again that may have lost acknowledged entries. */
+/** The conditions under which a peer that may have lost acknowledged entries is trusted again. */
 export interface Recovery {
-  /** A round started after the peer returned. A quorum without the peer must confirm it. */
+  /** A heartbeat round started after the peer rejoined. A quorum without the peer must confirm it. */
   readonly heartbeatRound: number;
   /** The leader's last index at that time. It must be committed without the peer, and the peer must hold it. */
   readonly index: number;
@@ -46,11 +49,14 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   /** When deferred entries or a deferred commit index must be sent; null: nothing is deferred. */
   dueAt: number | null = null;
   readonly roundTrip: RoundTrip = new RoundTrip();
-  /** Until then a peer with watchers is told of commits at once, because it forwarded a proposal or a read. */
+  /**
+   * Until this time, a peer with watchers is sent commits immediately, because it recently forwarded a proposal or a
+   * read.
+   */
   eagerUntil: number = Number.NEGATIVE_INFINITY;
   /** Time of the peer's last response, ms. Starts as the time when this record was created. */
   lastResponseAt: number;
-  /** 0: not known yet. */
+  /** The peer's incarnation, or 0 if not known yet. */
   incarnation = 0;
   /** Echoed in responses, so that stale ones can be recognized. */
   session = 1;
@@ -64,9 +70,12 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   heartbeatRound = 0;
   /** End of the peer's lease promise on the leader's clock, with no margin for drift. */
   promisedUntil: number = Number.NEGATIVE_INFINITY;
-  /** Since when the peer has kept up with the log; Infinity: it lags. */
+  /** The time since which the peer has kept up with the log, or Infinity if it lags. */
   keepsUpSince: number = Number.POSITIVE_INFINITY;
-  /** For a removed member: the index of its removal, which it is still sent, and when to give up. */
+  /**
+   * Set for a removed member: the index of its removal entry, which it is still sent, and the deadline for delivering
+   * it.
+   */
   departing: { readonly index: number; readonly until: number } | null = null;
 
   readonly #maxMessages: number;
@@ -92,7 +101,7 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
     return this.#inflightBytes;
   }
 
-  /** A full window takes nothing more; bytes may exceed their limit by the one message that filled it. */
+  /** Whether the flow control window is full. The message that fills it may exceed the byte limit. */
   get windowFull(): boolean {
     return this.#inflight.length >= this.#maxMessages || this.#inflightBytes >= this.#maxBytes;
   }

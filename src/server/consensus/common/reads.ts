@@ -6,7 +6,7 @@
  * - it was still the leader after the read arrived: a commit quorum responds to a heartbeat round *started* after the
  *   read, or the leader holds a lease. (ZooKeeper's `sync` omits this step, so a deposed leader can respond to it.)
  * All reads of one batch of steps share a round. A follower forwards reads to its leader, with a deadline. Its
- * request was sent after the reads arrived, so it counts as the follower's response: of three voters, no round is needed.
+ * request was sent after the reads arrived, so it counts as the follower's response: with three voters, no round is needed.
  *
  * Leases. A heartbeat response promises that its sender helps to elect no other member for p ms, even after a restart.
  * If the heartbeat was sent at t on the leader's clock, the promise holds at least until t + p - drift on that clock.
@@ -40,7 +40,7 @@ function readAsLeader(s: EngineState, lead: BaseLeadership, origin: ReadOrigin):
   else lead.reads.add(origin);
 }
 
-/** Whether no other member can have become leader by now. */
+/** Whether the leader's lease is valid, which guarantees that no other member has been elected. */
 function hasValidLease(s: EngineState, lead: BaseLeadership): boolean {
   if (!s.options.leaseReads || lead.leaseForfeited || lead.transfer !== null || s.diskStalled) return false;
   return s.now < leaseUntil(s, lead);
@@ -117,7 +117,9 @@ interface Requester {
   readonly untrusted: boolean;
 }
 
-/** Whether the request itself confirms the leadership for the reads behind it. It proves nothing for any other read. */
+/**
+ * Whether the request itself confirms leadership for the reads that it covers. It proves nothing for any other read.
+ */
 function requestConfirmsLeadership(s: EngineState, p: BaseProgress, requester: Requester): boolean {
   if (!s.settled || requester.epoch !== s.epoch) return false;
   if (requester.untrusted || p.untrusted || requester.incarnation !== p.incarnation) return false;
@@ -133,7 +135,10 @@ export function onReadRequest(s: EngineState, from: MemberId, token: number, req
   else readAsLeader(s, leading, origin);
 }
 
-/** The response's epoch does not matter: its sender was the leader at some time after the request, which is enough. */
+/**
+ * Returns false for an unexpected response. Its epoch is irrelevant: it suffices that the sender led at some time after
+ * the request.
+ */
 export function onReadResponse(s: EngineState, from: MemberId, token: number, index: number, ok: boolean): boolean {
   if (from !== s.leader) return false;
   const ids = s.forwardedReads.take(token);

@@ -50,8 +50,8 @@ export function validateChange(
 }
 
 /**
- * Why a learner cannot be promoted yet, or null. A lagging voter could stall commits, but under load some entries are
- * always in flight, so a lag of up to `maxInflightBytes` is allowed.
+ * Returns the reason why a learner cannot be promoted yet, or null. A lagging voter could stall commits, but under load
+ * some entries are always in flight, so a lag of up to `maxInflightBytes` is allowed.
  */
 function promotionBlocker(s: EngineState, lead: BaseLeadership, change: MembershipChange): string | null {
   for (const { id, role } of change.set) {

@@ -1,4 +1,4 @@
-/** Estimates the time from sending an entry to a peer until both members have it on disk. One entry is timed at once. */
+/** Estimates the time from sending an entry to a peer until both members have it on disk. Times one entry at a time. */
 export class RoundTrip {
   /** A moving average; Infinity before the first sample. */
   averageMs: number = Number.POSITIVE_INFINITY;
@@ -12,7 +12,10 @@ export class RoundTrip {
     this.#sentAt = now;
   }
 
-  /** Samples are capped at twice `limitMs`, so that one long pause is soon forgotten. */
+  /**
+   * Takes a sample once `index` reaches the timed entry. Samples are capped at twice `limitMs` to limit the effect of
+   * one long pause.
+   */
   reached(index: number, now: number, limitMs: number): void {
     if (this.#index === 0 || index < this.#index) return;
     this.#index = 0;

@@ -57,7 +57,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   readonly options: EngineOptions;
   readonly id: MemberId;
   readonly random: SeededRandom;
-  /** Drawn at each start, so that peers can detect a restart. Never 0. */
+  /** Chosen randomly at each start, so that peers can detect a restart. Never 0. */
   readonly incarnation: number;
   readonly log: EntryLog;
   readonly memberships: MembershipLog;
@@ -79,12 +79,12 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   applied: number;
   /** Index of the latest snapshot. */
   snapshotIndex: number;
-  /** The disk may have lost entries that this member acknowledged. */
+  /** True if the disk may have lost entries that this member acknowledged. */
   untrusted: boolean;
   diskStalled = false;
   lead: L | null = null;
 
-  /** Until then this member helps to elect only `promisee`, which may be serving lease reads. */
+  /** Until this time, this member helps to elect only `promisee`, which may be serving lease reads. */
   promiseUntil: number;
   promisee: MemberId = 0n;
   /** The lease promise in the persisted state, and the write that persists it. */
@@ -147,7 +147,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   /** Protocol-specific details for the report of a violated invariant. */
   abstract describe(): string;
 
-  /** The leadership once it is established. In Zab, a candidate already has a `lead`. */
+  /** The leader state once leadership is established, or null. In Zab, a candidate already has a `lead`. */
   get leading(): L | null {
     return this.role === "leader" ? this.lead : null;
   }

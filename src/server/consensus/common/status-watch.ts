@@ -2,13 +2,13 @@ import type { MemberId } from "../../../environment.ts";
 import type { Role, Status } from "../engine.ts";
 import type { Membership } from "../membership.ts";
 
-/** The parts of a status whose change an owner acts on; commit and applied tell of themselves. */
+/** The status fields whose changes the replica reacts to. Commit and apply progress is reported separately. */
 export type TrackedStatus = Pick<
   Status,
   "role" | "leader" | "epoch" | "membership" | "settled" | "transferee" | "untrusted" | "diskStalled"
 >;
 
-/** Notices when something changed that an owner acts on. */
+/** Detects changes in the status fields that the replica reacts to. */
 export class StatusWatch {
   #role: Role | null = null;
   #leader: MemberId = 0n;
@@ -19,7 +19,7 @@ export class StatusWatch {
   #untrusted = false;
   #diskStalled = false;
 
-  /** Whether anything is different from the last call. The first call says yes. */
+  /** Returns true if any field has changed since the previous call, and on the first call. */
   changed(s: TrackedStatus): boolean {
     if (
       s.role === this.#role &&

@@ -1,4 +1,4 @@
-/** An engine's status as its owner sees it. */
+/** The engine status that is exposed to the replica. */
 
 import type { MemberId } from "../../../environment.ts";
 import type { PeerProgress, Role, Status } from "../engine.ts";

@@ -1,6 +1,6 @@
 /**
- * How long a member waits, as leader, before it hands leadership to a preferred one again: longer after each attempt, also over
- * leaderships, so that a preferred member that fails again and again does not take the group down with it each time.
+ * Exponential backoff between leadership transfers to a higher-priority member. It carries over from one epoch to the
+ * next, so that a preferred member that keeps failing does not repeatedly make the cluster unavailable.
  */
 export class TransferBackoff {
   readonly #minMs: number;
@@ -16,9 +16,9 @@ export class TransferBackoff {
     return now >= this.#until;
   }
 
-  /** Leadership is being handed over. */
+  /** Starts the next backoff period. Called when a transfer starts. */
   begin(now: number): void {
-    // It was not needed again for long: the last attempt went well.
+    // Reset the backoff if no transfer was needed for a long time, since the last one evidently succeeded.
     if (now >= this.#until + this.#nextMs) this.#nextMs = this.#minMs;
     this.#until = now + this.#nextMs;
     this.#nextMs = Math.min(2 * this.#nextMs, 32 * this.#minMs);

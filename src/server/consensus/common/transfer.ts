@@ -8,7 +8,7 @@ import { formatId } from "./format-id.ts";
 import type { BaseProgress } from "./progress.ts";
 import { type BaseLeadership, type EngineState, leaderHint } from "./state.ts";
 
-/** `to` 0n selects the best successor. */
+/** Handles a transfer request. If `to` is 0n, the best successor is selected. */
 export function onTransfer(s: EngineState, id: number, to: MemberId): void {
   const { leading: lead, out } = s;
   if (lead === null) {
@@ -76,7 +76,10 @@ function bestSuccessor(s: EngineState, lead: BaseLeadership): BaseProgress | nul
   return best;
 }
 
-/** Before resigning: tells the best successor, if any, to take over. Returns `why` with its name added, for the log. */
+/**
+ * Before stepping down, tells the best successor, if any, to take over. Returns `reason` with the successor's ID
+ * appended, for logging.
+ */
 export function nominateSuccessor(s: EngineState, lead: BaseLeadership, reason: string): string {
   const successor = bestSuccessor(s, lead);
   if (successor === null) return reason;
@@ -87,7 +90,7 @@ export function nominateSuccessor(s: EngineState, lead: BaseLeadership, reason: 
 /**
  * Called once per heartbeat: transfers leadership to a member of higher priority that has kept up for two election
  * timeouts. Attempts back off (transfer-backoff.ts).
- * @param reconfiguring a membership change rules out a transfer for now.
+ * @param reconfiguring true while a membership change is in progress, which rules out a transfer.
  */
 export function maybeTransferToPreferred(s: EngineState, lead: BaseLeadership, reconfiguring: boolean): void {
   const { electionTimeoutMs, priority } = s.options;

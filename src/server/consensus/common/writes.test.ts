@@ -13,7 +13,7 @@ const setup = (): { log: EntryLog; writes: Writes; issue: (now?: number) => Retu
 };
 
 describe("Writes", () => {
-  it("gathers all changes of a turn into one numbered write", () => {
+  it("combines all pending changes into one numbered write", () => {
     const { log, writes, issue } = setup();
     assert.equal(issue(), null);
     assert.equal(writes.barrier(log), 0);
@@ -30,7 +30,7 @@ describe("Writes", () => {
     assert.deepEqual([writes.durableIndex, writes.barrier(log)], [3, 0]);
   });
 
-  it("says when the oldest write under way was handed out", () => {
+  it("reports when the oldest in-flight write was issued", () => {
     const { log, writes, issue } = setup();
     assert.equal(writes.oldestIssuedAt, null);
     log.append(command(2, 3));
@@ -66,7 +66,7 @@ describe("Writes", () => {
     assert.equal(writes.durableIndex, 3);
   });
 
-  it("what was never written is not truncated on disk", () => {
+  it("does not truncate on disk for entries that were never written", () => {
     const { log, writes, issue } = setup();
     log.append(command(2, 3));
     log.truncateFrom(3);
@@ -76,7 +76,7 @@ describe("Writes", () => {
     assert.deepEqual([write?.truncateFrom, write?.entries.map((entry) => entry.epoch)], [null, [3]]);
   });
 
-  it("a snapshot replaces what was to be written", () => {
+  it("restarts the log after a snapshot, which supersedes in-flight writes", () => {
     const { log, writes, issue } = setup();
     log.append(command(2, 3));
     issue();
@@ -92,7 +92,7 @@ describe("Writes", () => {
     assert.equal(writes.durableIndex, 11);
   });
 
-  it("what stays behind a snapshot is written anew, whatever the disk keeps", () => {
+  it("with truncateTail, truncates and rewrites the entries after the snapshot", () => {
     const { log, writes, issue } = setup();
     log.append(command(2, 3));
     issue();
@@ -104,7 +104,7 @@ describe("Writes", () => {
     assert.deepEqual([write?.truncateFrom, write?.entries.map((entry) => entry.index)], [3, [3]]);
   });
 
-  it("a number never handed out cannot be durable", () => {
+  it("rejects the completion of a write that was never issued", () => {
     const { writes } = setup();
     assert.throws(() => writes.complete(1), /write 1 cannot be durable: the latest issued is 0/);
   });

@@ -1,12 +1,12 @@
 /**
- * What the disk still has to do, and what it has done.
+ * Tracks which changes still have to be written, which are in flight, and which are durable.
  *
- * Changes gather here during a batch of inputs and leave as one numbered `Write`. Writes complete in order, so
- * "durable up to n" says exactly what is on disk. An index alone would not: entry 5 may be written, overwritten by
- * another leader and written again (etcd's "ABA"); therefore a truncation also takes the dropped indexes away from
- * the writes that are still under way.
+ * The changes of one batch of inputs are issued as one numbered `Write`. Writes complete in order, so "durable up to n"
+ * identifies exactly what is on disk. A log index would not: entry 5 may be written, overwritten by another leader and
+ * written again (the ABA problem in etcd-io/raft). A truncation therefore also removes the dropped indexes from the
+ * writes that are still in flight.
  *
- *     changed in memory --(issue)--> write n under way --(complete n)--> durable
+ *     changed in memory --(issue)--> write n in flight --(complete n)--> durable
  */
 import { InvariantViolation } from "../../../errors.ts";
 import type { SnapshotMeta, Write } from "../engine.ts";
@@ -14,30 +14,30 @@ import type { EntryLog } from "./entry-log.ts";
 
 interface InflightWrite {
   readonly number: number;
-  /** Last index of the log that is on disk once this write is, as far as it is still in the log. */
+  /** The last log index that is durable once this write completes. Lowered if the log is truncated. */
   lastIndex: number;
   readonly issuedAt: number;
 }
 
 export class Writes {
-  /** Number of the newest write handed out. */
+  /** Number of the latest issued write. */
   #issued = 0;
   #durable = 0;
   #durableIndex: number;
   #inflight: InflightWrite[] = [];
   #snapshot: SnapshotMeta | null = null;
   #truncateFrom: number | null = null;
-  /** First index that no write has carried yet. */
+  /** First index that has not been included in a write yet. */
   #nextIndex: number;
   #stateChanged = false;
 
-  /** @param lastIndex the last entry the disk held at the start. */
+  /** @param lastIndex the last index on disk at startup. */
   constructor(lastIndex: number) {
     this.#durableIndex = lastIndex;
     this.#nextIndex = lastIndex + 1;
   }
 
-  /** Last index of the present log known to be on disk. */
+  /** Last index of the current log that is known to be durable. */
   get durableIndex(): number {
     return this.#durableIndex;
   }
@@ -56,7 +56,10 @@ export class Writes {
     );
   }
 
-  /** The write that everything changed so far is part of: what a promise made now must wait for. 0: all is durable. */
+  /**
+   * Returns the number of the write that covers all changes so far, which dependent messages must wait for. 0 if all
+   * are durable.
+   */
   barrier(log: EntryLog): number {
     if (this.pending(log)) return this.#issued + 1;
     return this.#inflight.length > 0 ? this.#issued : 0;
@@ -66,7 +69,7 @@ export class Writes {
     this.#stateChanged = true;
   }
 
-  /** The log dropped its entries from `index` on. */
+  /** Records that the log was truncated from `index` on. */
   truncated(index: number): void {
     if (index < this.#nextIndex) {
       this.#nextIndex = index;
@@ -77,8 +80,9 @@ export class Writes {
   }
 
   /**
-   * The log starts anew behind a snapshot that is on disk already. `whole`: entries behind it, which the storage keeps if
-   * it holds the snapshot's position, are dropped there too; those that stay are appended after this.
+   * Records that the log restarts after a snapshot that is already on disk.
+   * @param truncateTail also drops the stored entries after the snapshot, which the storage would otherwise keep if its
+   * log contains the snapshot's position. The caller then appends again the entries that it wants to retain.
    */
   restarted(snapshot: SnapshotMeta, truncateTail = false): void {
     this.#snapshot = snapshot;
@@ -88,7 +92,9 @@ export class Writes {
     for (const write of this.#inflight) write.lastIndex = snapshot.index;
   }
 
-  /** Hands out what has changed as one write, or null. `encodeState` is asked only if the state changed. */
+  /**
+   * Returns the pending changes as one write, or null if there are none. Calls `encodeState` only if the state changed.
+   */
   issue(log: EntryLog, encodeState: () => Uint8Array, now: number): Write | null {
     if (!this.pending(log)) return null;
     this.#issued++;
@@ -107,7 +113,7 @@ export class Writes {
     return write;
   }
 
-  /** All writes up to `number` are on disk. Returns whether that was news. */
+  /** Marks all writes up to `number` as durable. Returns false if they already were. */
   complete(number: number): boolean {
     if (number > this.#issued)
       throw new InvariantViolation(`write ${number} cannot be durable: the latest issued is ${this.#issued}`);
@@ -122,7 +128,7 @@ export class Writes {
     return true;
   }
 
-  /** When the oldest write that is not durable was handed out, in ms; null: all is durable. */
+  /** When the oldest in-flight write was issued, in ms, or null if no write is in flight. */
   get oldestIssuedAt(): number | null {
     return this.#inflight[0]?.issuedAt ?? null;
   }

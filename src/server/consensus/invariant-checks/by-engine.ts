@@ -1,6 +1,6 @@
 /**
- * Which properties hold for which protocol. Most are promises of the contract (`engine.ts`), whoever keeps them; those
- * of a log that only ever grows behind its leader's are Raft's and Zab's.
+ * Selects the properties to check for each protocol. Most follow from the engine contract (`engine.ts`) and apply to
+ * all. Those that assume that followers replicate a prefix of the leader's log apply only to Raft and Zab.
  */
 
 import type { EngineInspector } from "../inspect.ts";
@@ -47,7 +47,7 @@ const commonProperties: PropertySet = (group, inspector) => [
   new SnapshotIsSent(),
 ];
 
-/** Members hold one leader's log, each up to some entry. */
+/** For Raft and Zab, in which each member holds a prefix of a leader's log. */
 const logProperties =
   (ownEpochOnly: boolean): PropertySet =>
   (group) => [
@@ -59,7 +59,7 @@ const logProperties =
     new ConfigurationSafety(group),
   ];
 
-/** Members hold slots, each with a value of some ballot. */
+/** For Paxos, in which each slot holds a value accepted in some ballot. */
 const slotProperties: PropertySet = (group) => [
   new CommitRule(group, false),
   new LeaderAppendOnly(),
@@ -67,17 +67,17 @@ const slotProperties: PropertySet = (group) => [
   ...paxosProperties(group),
 ];
 
-/** What holds of one protocol beside what holds of all, by its name. */
+/** Additional properties of each protocol, by protocol name. */
 const protocolProperties: ReadonlyMap<string, PropertySet> = new Map([
   ["raft", logProperties(true)],
   ["paxos", slotProperties],
-  // A leader's whole history counts as its own once a quorum has taken it over.
+  // Once a quorum has adopted a leader's history, all of it is committed, including entries of earlier epochs.
   ["zab", (group, inspector) => [...zabProperties(group), ...logProperties(false)(group, inspector)]],
 ]);
 
 /**
- * A protocol's own properties first: they say more precisely what went wrong.
- * @param engine the protocol's name; of one that is not known here, what holds of all.
+ * Returns the properties to check. Protocol-specific ones come first, because they report a violation more precisely.
+ * @param engine the protocol's name. An unknown protocol gets only the common properties.
  */
 export function propertiesOf(engine: string, group: ObservedGroup, inspector: EngineInspector): readonly Property[] {
   return [...(protocolProperties.get(engine)?.(group, inspector) ?? []), ...commonProperties(group, inspector)];

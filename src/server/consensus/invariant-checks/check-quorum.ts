@@ -1,8 +1,8 @@
 /**
- * A leader that hears no quorum gives up. It cannot commit anything; but where it is still heard nobody stands in its
- * place, and the group waits for ever.
+ * Check-quorum: a leader that has lost contact with a quorum steps down. It cannot commit, and the followers that still
+ * receive its heartbeats would never start an election, so the cluster would stay unavailable.
  *
- * Counted is time as the leader could notice it (`ObservedMember.awakeMs`), and far more of it than any protocol takes.
+ * Time excludes process pauses (`ObservedMember.awakeMs`), and the limit is far above what any protocol needs.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Input } from "../engine.ts";
@@ -10,15 +10,15 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 import { isCommitQuorum } from "./quorum.ts";
 
-/** Election timeouts without a quorum that a leader may take to notice. */
+/** Number of election timeouts within which a leader must detect the loss of its quorum. */
 const GRACE_TIMEOUTS = 4;
 
-/** What a leader heard in its epoch. */
+/** A leader's contact with its peers during its epoch. */
 interface QuorumContact {
   readonly epoch: number;
-  /** When each was heard last, by the leader's awake time. */
+  /** When the last message from each peer arrived, in the leader's `awakeMs`. */
   readonly lastMessageAt: Map<MemberId, number>;
-  /** When a quorum was there last. */
+  /** When a quorum was last active. */
   quorumAt: number;
 }
 

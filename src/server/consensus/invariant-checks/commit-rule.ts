@@ -1,7 +1,7 @@
 /**
- * An index is first committed by a leader, when a quorum of its membership has it on disk; and, where entries are not
- * proposed anew by each leader, only with an entry of its own epoch: counting replicas of older ones commits what a later
- * leader may overwrite (figure 8).
+ * An index is first committed by a leader, and only once it is durable on a quorum of the leader's membership. In Raft,
+ * the entry must also be from the leader's own epoch: counting replicas of an older entry could commit an entry that a
+ * later leader overwrites (Raft paper, figure 8).
  */
 import type { MemberId } from "../../../environment.ts";
 import type { EngineStart, Position } from "../engine.ts";
@@ -10,18 +10,18 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type CommitAdvance, type ObservedGroup, type Property, violated } from "./property.ts";
 import { isCommitQuorum } from "./quorum.ts";
 
-/** Whether a member would find this entry, or a snapshot that covers it, if it started now. */
+/** Returns true if a member that restarted now would recover this entry, or a snapshot that covers it. */
 export type DiskProbe = (id: MemberId, position: Position) => boolean;
 
 export class CommitRule implements Property {
   readonly name = "commit rule";
   readonly source = "Raft figure 2 and §5.4.2 (figure 8); openraft#1802; etcd#14370";
-  /** What the disks really hold, beside what they reported; null: do not ask. */
+  /** Checks the actual disk contents in addition to the reported ones. Null disables this check. */
   diskProbe: DiskProbe | null = null;
   readonly #group: ObservedGroup;
   readonly #ownEpochOnly: boolean;
 
-  /** @param ownEpochOnly whether counting commits only entries of the leader's own epoch. */
+  /** @param ownEpochOnly whether a leader may commit only entries of its own epoch by counting replicas. */
   constructor(group: ObservedGroup, ownEpochOnly = true) {
     this.#group = group;
     this.#ownEpochOnly = ownEpochOnly;
@@ -37,7 +37,7 @@ export class CommitRule implements Property {
   advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
     if (firstNew > to) return;
     const { before, now } = member;
-    // Having committed its own removal, it resigns with the same input.
+    // A leader that commits its own removal steps down in the same step.
     const epoch = before.role === "leader" ? before.epoch : now.role === "leader" ? now.epoch : null;
     const position = { index: to, epoch: member.engine.entryAt(to)?.epoch ?? 0 };
     if (epoch === null) {
@@ -54,7 +54,10 @@ export class CommitRule implements Property {
     if (diskProbe !== null) this.#checkQuorum(member, position, "on the disks of", (id) => diskProbe(id, position));
   }
 
-  /** The leader counts, then appends: a change of membership with the same input is not in force for the count. */
+  /**
+   * Accepts a quorum of the membership before or after the step, because a leader may commit and then append a change
+   * in one step.
+   */
   #checkQuorum(
     leader: ObservedMember,
     { index, epoch }: Position,
@@ -77,7 +80,7 @@ export class CommitRule implements Property {
     const member = this.#group.members.get(id);
     if (member === undefined) return false;
     if (member.snapshot.index >= index || member.durable.contains(index, epoch)) return true;
-    // It had it when it said so; a fault has taken it since.
+    // The member had the entry when it acknowledged it, and lost it to a fault later.
     return member.lostLogs.some((log) => log.contains(index, epoch));
   }
 }

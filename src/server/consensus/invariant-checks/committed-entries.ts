@@ -1,7 +1,8 @@
 /**
- * What is committed stays in every log that holds it: no member drops it, knowing that it is committed or not.
+ * No member removes a committed entry from its log, whether or not it knows that the entry is committed.
  *
- * What a member knew in an earlier life it may drop: it may have known of entries that had not reached its own disk.
+ * A commit index known before a restart does not count, because it may cover entries that had not reached the member's
+ * own disk.
  */
 import type { Effects } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";
@@ -37,7 +38,10 @@ export class CommittedEntries implements Property {
     }
   }
 
-  /** By log matching, if any entry from `index` on is the committed one, the first is. */
+  /**
+   * Checks only the first dropped entry. By log matching, if any entry from `index` on is committed, then the first one
+   * is.
+   */
   #checkDropped(member: ObservedMember, index: number): void {
     const epoch = member.written.epochAt(index);
     if (epoch === null || index <= member.written.base.index) return;

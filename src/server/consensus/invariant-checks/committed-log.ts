@@ -1,23 +1,23 @@
-/** What any member of the group ever committed, by index: the one history that all must share. */
+/** The entries that any member has ever committed, by index. All members must agree with this history. */
 import { type Entry, EntryKind, type SnapshotMeta } from "../engine.ts";
 import { decodeMembershipEntry, type Membership } from "../membership.ts";
 import { fingerprint } from "./fingerprint.ts";
 
 export class CommittedLog {
-  /** The snapshot that the group was founded from; index 0: it was founded with nothing. */
+  /** Position of the snapshot from which the cluster was bootstrapped. The index is 0 if it started empty. */
   #base = 0;
   #baseEpoch = 0;
   readonly #epochs: number[] = [];
   readonly #fingerprints: number[] = [];
   readonly #memberships: { readonly index: number; readonly membership: Membership }[] = [];
-  /** The last index that was first committed by a member in this epoch. */
+  /** For each epoch, the last index that was first committed by a member in that epoch. */
   readonly #lastByEpoch = new Map<number, number>();
 
   get last(): number {
     return this.#base + this.#epochs.length;
   }
 
-  /** Null: not committed, or before the founding snapshot. */
+  /** Returns the epoch of a committed entry, or null if the index is uncommitted or precedes the bootstrap snapshot. */
   epochAt(index: number): number | null {
     if (index === this.#base) return this.#baseEpoch;
     return this.#epochs[index - this.#base - 1] ?? null;
@@ -27,7 +27,7 @@ export class CommittedLog {
     return this.#fingerprints[index - this.#base - 1] ?? null;
   }
 
-  /** The membership in force once everything up to `index` is committed, or null where none is known. */
+  /** Returns the committed membership in effect at `index`, or null if none is known. */
   membershipAt(index: number): Membership | null {
     for (let i = this.#memberships.length - 1; i >= 0; i--) {
       const record = this.#memberships[i];
@@ -36,21 +36,21 @@ export class CommittedLog {
     return null;
   }
 
-  /** The last index that was certainly committed in an epoch before this one; 0: none. */
+  /** Returns the last index known to have been committed before this epoch, or 0 if there is none. */
   lastBefore(epoch: number): number {
     let last = this.#base;
     for (const [earlier, index] of this.#lastByEpoch) if (earlier < epoch) last = Math.max(last, index);
     return last;
   }
 
-  /** The group begins with a saved state. */
+  /** Records that the cluster was bootstrapped from a snapshot. */
   bootstrap(snapshot: SnapshotMeta): void {
     this.#base = snapshot.index;
     this.#baseEpoch = snapshot.epoch;
     this.#memberships.push({ index: snapshot.index, membership: snapshot.membership });
   }
 
-  /** The next entry is committed; whoever committed it was in this epoch. */
+  /** Appends the next committed entry. `inEpoch` is the epoch of the member that committed it. */
   add(entry: Entry, inEpoch: number): void {
     this.#epochs.push(entry.epoch);
     this.#fingerprints.push(fingerprint(entry));

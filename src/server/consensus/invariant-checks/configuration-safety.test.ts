@@ -5,7 +5,7 @@ import { allVoters, createMembership, emptyMembership, hasQuorum, type Membershi
 import { changeMembership, leaveJoint } from "../membership-change.ts";
 import { quorumsIntersect } from "./configuration-safety.ts";
 
-/** By trying all sets of members: a quorum of one membership whose complement holds a quorum of the other. */
+/** Searches by brute force for a quorum of `a` whose complement contains a quorum of `b`. */
 function hasDisjointQuorums(a: Membership, b: Membership): boolean {
   const ids = [...new Set([...allVoters(a), ...allVoters(b)])];
   for (let bits = 0; bits < 2 ** ids.length; bits++) {
@@ -22,8 +22,8 @@ const membership = fc.oneof(
   fc.tuple(simple, simple).map(([a, b]): Membership => ({ ...a, outgoing: b.voters })),
 );
 
-describe("quorums of memberships that follow each other", () => {
-  it("are never said to meet when they can miss each other", () => {
+describe("quorumsIntersect", () => {
+  it("is never true for memberships with disjoint quorums", () => {
     fc.assert(
       fc.property(membership, membership, (a, b) => {
         if (quorumsIntersect(a, b)) assert.ok(!hasDisjointQuorums(a, b));
@@ -31,11 +31,11 @@ describe("quorums of memberships that follow each other", () => {
     );
   });
 
-  it("of memberships that are not joint, are known exactly", () => {
+  it("is exact for non-joint memberships", () => {
     fc.assert(fc.property(simple, simple, (a, b) => assert.equal(quorumsIntersect(a, b), !hasDisjointQuorums(a, b))));
   });
 
-  it("meet in every step of every change", () => {
+  it("is true for every step of a membership change", () => {
     fc.assert(
       fc.property(voters, voters, (before, after) => {
         const current = createMembership(before);
@@ -48,7 +48,7 @@ describe("quorums of memberships that follow each other", () => {
     );
   });
 
-  it("before the founding there are none", () => {
+  it("is true for the empty membership before bootstrap", () => {
     assert.ok(quorumsIntersect(emptyMembership, createMembership([1n])));
   });
 });

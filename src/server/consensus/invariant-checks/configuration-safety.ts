@@ -1,8 +1,9 @@
 /**
- * Any quorum of a membership meets any quorum of the one that follows it in a log; a leader begins a change only when it
- * has committed an entry of its own epoch and the change before is committed. Without the last two, leaders that follow
- * each other may each change another member and end with quorums that share nobody. And what a member goes by is in its
- * log: a change that was dropped from it is void.
+ * Checks that membership changes are safe:
+ * - The quorums of consecutive memberships in a log intersect.
+ * - A leader starts a change only after it has committed an entry of its own epoch, and after the previous change is
+ *   committed. Otherwise successive leaders could each change a different member and end up with disjoint quorums.
+ * - A member's active membership is in its log, so a truncated change has no effect.
  */
 import type { MemberId } from "../../../environment.ts";
 import { type Effects, type EngineStart, EntryKind } from "../engine.ts";
@@ -22,7 +23,7 @@ interface MembershipRecord {
   readonly membership: Membership;
 }
 
-/** The memberships in a member's log as written, ascending; the first is the snapshot's, or nobody. */
+/** The memberships in a member's written log, in index order. The first is the snapshot's, or the empty membership. */
 type MembershipHistory = MembershipRecord[];
 
 export class ConfigurationSafety implements Property {
@@ -30,7 +31,7 @@ export class ConfigurationSafety implements Property {
   readonly source = "Raft thesis §4.1, §4.3 and its erratum (raft-dev t4xj6dJTP6E); etcd#7625; openraft PR#2051, #920";
   readonly #group: ObservedGroup;
   readonly #histories = new Map<ObservedMember, MembershipHistory>();
-  /** Where a leader's newest change is, if its entry was not written yet. */
+  /** The index of each leader's latest membership change, until its entry is issued in a write. */
   readonly #unwrittenChanges = new Map<ObservedMember, number>();
 
   constructor(group: ObservedGroup) {
@@ -48,7 +49,7 @@ export class ConfigurationSafety implements Property {
     this.#unwrittenChanges.delete(member);
   }
 
-  /** A leader's membership changes only by its own doing. */
+  /** Checks the changes that a leader proposes, which are the only way in which its membership can change. */
   stepped(member: ObservedMember): void {
     const { before, now } = member;
     if (!member.staysLeader || now.membership === before.membership) return;
@@ -94,7 +95,7 @@ export class ConfigurationSafety implements Property {
     }
     this.#unwrittenChanges.delete(member);
     const { membership: active } = member.now;
-    // Only such writes can take from the log what the member goes by.
+    // Only a truncation or a snapshot can remove the active membership from the log.
     if (
       (truncateFrom === null && snapshot === null) ||
       history.some((record) => sameMembership(record.membership, active))
@@ -107,9 +108,9 @@ export class ConfigurationSafety implements Property {
 }
 
 /**
- * Whether every quorum of one membership shares a member with every quorum of the other. A quorum of a joint membership
- * has a majority of each of its two sets, so it is enough that one set of each side has meeting majorities. Nobody
- * (before the founding) meets all.
+ * Returns true if every quorum of `a` intersects every quorum of `b`. A joint quorum contains a majority of both its
+ * voter sets, so it is enough that the majorities of one set from each membership intersect. Always true if `a` is
+ * empty (before bootstrap).
  */
 export function quorumsIntersect(a: Membership, b: Membership): boolean {
   if (a.voters.length === 0) return true;
@@ -117,7 +118,10 @@ export function quorumsIntersect(a: Membership, b: Membership): boolean {
   return sets(a).some((one) => sets(b).some((other) => majoritiesIntersect(one, other)));
 }
 
-/** Majorities of two sets can miss each other exactly if both can be had without using a common member twice. */
+/**
+ * Two sets have disjoint majorities exactly if they share enough members to complete both majorities without reusing
+ * one.
+ */
 function majoritiesIntersect(a: readonly MemberId[], b: readonly MemberId[]): boolean {
   const common = a.filter((id) => b.includes(id)).length;
   const commonNeeded = (size: number): number => Math.max(0, majority(size) - (size - common));

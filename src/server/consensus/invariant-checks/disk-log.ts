@@ -1,8 +1,11 @@
 /**
- * A member's log as its writes make it, by epochs alone: what a storage that does as it is told would hold.
+ * A model of a member's stored log that records only epochs. It holds what a correct storage would hold after the same
+ * writes.
  *
  *     index    ... base | base+1 ... last
- *     here     position |  #epochs[0..n]       up to the base a snapshot stands for the log
+ *     stored   position | #epochs[0..n]
+ *
+ * A snapshot covers the log up to the base.
  */
 import type { Entry, Position, Write } from "../engine.ts";
 
@@ -30,13 +33,13 @@ export class DiskLog {
     return this.#base.index + this.#epochs.length;
   }
 
-  /** The epoch of the entry at an index, or null where the log does not reach. Known for the base, too. */
+  /** Returns the epoch at an index from the base to the last entry, or null outside that range. */
   epochAt(index: number): number | null {
     if (index === this.#base.index) return this.#base.epoch;
     return this.#epochs[index - this.#base.index - 1] ?? null;
   }
 
-  /** Whether the entry, or a snapshot that stands for it, is here. */
+  /** Whether the log contains the entry, or a snapshot covers its index. */
   contains(index: number, epoch: number): boolean {
     return index <= this.#base.index || this.epochAt(index) === epoch;
   }
@@ -47,11 +50,11 @@ export class DiskLog {
       this.#epochs = [];
     }
     if (truncateFrom !== null) this.#epochs.length = Math.max(0, truncateFrom - this.#base.index - 1);
-    // A write may have been under way when a snapshot was taken of what it brings.
+    // A snapshot taken while this write was in flight may already cover some of its entries.
     for (const entry of entries) if (entry.index > this.#base.index) this.#epochs.push(entry.epoch);
   }
 
-  /** A snapshot stands for everything up to its position from now on. False: the log does not hold that position. */
+  /** Compacts the log up to a snapshot's position. Returns false if the log does not contain that position. */
   compact(position: Position): boolean {
     if (position.index <= this.#base.index) return true;
     if (this.epochAt(position.index) !== position.epoch) return false;
@@ -60,11 +63,12 @@ export class DiskLog {
     return true;
   }
 
-  /** Whether a start behind a snapshot at `base` that finds this log would find these entries. */
+  /** Whether recovering this log with a snapshot at `base` would yield exactly these entries. */
   recoversAs(base: Position, entries: readonly Entry[]): boolean {
     if (base.index < this.#base.index) return false;
     const epoch = this.epochAt(base.index);
-    // A snapshot is ahead of the log, or the log is of a branch that was never committed: the snapshot is all there is.
+    // The snapshot is ahead of the log, or the log is an uncommitted divergent branch, so only the snapshot is
+    // recovered.
     if (epoch !== base.epoch) return entries.length === 0;
     if (entries.length !== this.last - base.index) return false;
     return entries.every((entry) => this.epochAt(entry.index) === entry.epoch);

@@ -7,14 +7,14 @@ describe("durability", () => {
   const [a, b] = [command(1, 2), command(1, 3)];
   const state = hardState({ epoch: 1 });
 
-  it("a start finds less than was durable", () => {
+  it("is violated if a restart recovers less than was durable", () => {
     const t = new FakeCluster();
     t.store(1n, [a, b]);
     const entries = t.engine(1n).log.slice(0, 2);
     assertViolation("durability", /starts with a log up to 2, .* 3 was durable/, () => t.start(1n, { entries, state }));
   });
 
-  it("or a part of a write, or a later one without an earlier one", () => {
+  it("is violated if a restart recovers part of a write, or a later write without an earlier one", () => {
     const t = new FakeCluster();
     t.write(1n, [a, b]);
     const entries = t.engine(1n).log.slice(0, 2);
@@ -27,7 +27,7 @@ describe("durability", () => {
     );
   });
 
-  it("any prefix of the writes under way may have survived", () => {
+  it("allows any prefix of the in-flight writes to survive", () => {
     for (const survivors of [0, 1, 2]) {
       const t = new FakeCluster();
       t.write(1n, [a]);
@@ -36,7 +36,7 @@ describe("durability", () => {
     }
   });
 
-  it("a state goes back, or a snapshot is gone", () => {
+  it("is violated if the hard state regresses or a snapshot is lost", () => {
     const t = new FakeCluster();
     t.store(1n, [], { state: hardState({ ...noHardState, epoch: 3 }) });
     assertViolation("durability", /no prefix/, () => t.start(1n, { entries: t.engine(1n).log, state }));
@@ -47,7 +47,7 @@ describe("durability", () => {
     );
   });
 
-  it("a snapshot stands for entries that are gone, and for a branch that was never committed", () => {
+  it("allows a snapshot to replace an uncommitted divergent log", () => {
     const t = new FakeCluster();
     t.store(1n, [command(1, 2), command(1, 3)]);
     t.lead(2n, 2, [2n, 3n]);
@@ -57,7 +57,7 @@ describe("durability", () => {
     t.start(1n, { snapshot: snapshotAt(2, 2), state });
   });
 
-  it("a loss that shows must be said", () => {
+  it("requires a detectable loss to be reported as untrusted", () => {
     const lose = (): FakeCluster => {
       const t = new FakeCluster();
       t.store(1n, [a]);
@@ -73,7 +73,7 @@ describe("durability", () => {
     intact.start(1n, { entries: [...intact.engine(1n).log], state });
   });
 
-  it("a known loss is excused", () => {
+  it("allows a loss that is undetectable or reported as untrusted", () => {
     const t = new FakeCluster();
     t.store(1n, [a]);
     t.properties.lost(1n);

@@ -1,8 +1,9 @@
 /**
- * What was reported durable is found at the next start; what is found is what some prefix of the writes left, no mixture.
+ * A restart recovers everything that was reported durable, and the recovered state is the result of some prefix of the
+ * writes.
  *
- * This is the storage's promise to the engine, and every other property rests on it. Where a fault took data away the
- * storage must say so (`untrusted`), unless no trace of the loss is left.
+ * This is the storage's guarantee to the engine, and all other properties depend on it. If a fault destroyed data, the
+ * storage must report that (`untrusted`), unless the loss is undetectable.
  */
 import type { EngineStart } from "../engine.ts";
 import type { DiskLog } from "./disk-log.ts";
@@ -50,7 +51,10 @@ export class Durability implements Property {
     );
   }
 
-  /** What is believed may be older in form (an older snapshot, more of the log), but must reach as far. */
+  /**
+   * A storage that reports no loss may recover an older snapshot with a longer log, but must reach the last durable
+   * entry.
+   */
   #checkNothingMissing(member: ObservedMember, start: EngineStart): void {
     const log = member.durable.copy();
     if (containsLastEntry(start, log)) return;
@@ -66,7 +70,7 @@ export class Durability implements Property {
   }
 }
 
-/** Whether a start finds the last entry of a log, or a snapshot that stands for it. */
+/** Whether the recovered state contains the last entry of `log`, or a snapshot that covers it. */
 function containsLastEntry({ snapshot, entries }: EngineStart, log: DiskLog): boolean {
   const base = snapshot?.index ?? 0;
   return log.last <= base || entries[log.last - base - 1]?.epoch === log.epochAt(log.last);

@@ -1,10 +1,10 @@
 /**
- * Whoever becomes leader of an epoch has the votes of a quorum of its membership in that epoch, each on its voter's disk;
- * where fewer than a majority commit (`EngineOptions.flexibleQuorum`), of so many that they have a voter in common.
- * That is why there can be no second one; it fails earlier than election safety, which needs the second one to be elected.
+ * A new leader has durable votes for its epoch from a quorum of its membership. With `EngineOptions.flexibleQuorum`,
+ * those voters must also intersect every commit quorum. This implies election safety, but detects a bug earlier, before
+ * a second leader is elected.
  *
- * A voter that goes on to a later epoch before its disk has taken the vote never writes it: with that later epoch on its
- * disk it can vote for nobody else, which is what a vote promises.
+ * A voter that moves to a later epoch before its vote is persisted never writes that vote. The vote still counts,
+ * because the later epoch on disk also prevents a second vote in the earlier one.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { InspectedMessage } from "../inspect.ts";
@@ -17,7 +17,7 @@ export class ElectedByQuorum implements Property {
   readonly name = "elected by a quorum";
   readonly source = "Raft §5.2; raft.tla BecomeLeader; xnnyygn/xraft#27; Howard et al., Flexible Paxos (2016)";
   readonly #group: ObservedGroup;
-  /** For whom a voter said it votes, by voter and epoch. */
+  /** The candidate that each voter sent its vote to, by voter and epoch. */
   readonly #sentVotes = new Map<MemberId, Map<number, MemberId>>();
 
   constructor(group: ObservedGroup) {

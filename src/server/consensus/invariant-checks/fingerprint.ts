@@ -1,7 +1,9 @@
-/** What an entry holds, as a number. */
 import type { Entry } from "../engine.ts";
 
-/** Over kind and data (FNV-1a, 32 bits): entries that differ there differ in this, but for one in four thousand millions. */
+/**
+ * Hashes an entry's kind and data with 32-bit FNV-1a. Different entries collide with a probability of about 1 in 4
+ * billion.
+ */
 export function fingerprint(entry: Entry): number {
   const { data, kind } = entry;
   let hash = 0x811c9dc5 ^ kind;

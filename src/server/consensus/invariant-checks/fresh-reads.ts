@@ -1,7 +1,10 @@
 /**
- * A read index is at least what was committed, anywhere, when the read was asked; and a leader answers from its own
- * knowledge only if no later leader had been elected by then. The second is what makes the first true (a round of
- * heartbeats begun after the question, or a lease, proves it), and fails earlier: before anything was written.
+ * Checks that reads are linearizable:
+ * - A read index is at least the highest index committed on any member when the read was requested.
+ * - A leader serves a read itself only if no later leader had been elected by then. A lease, or a heartbeat round
+ *   started after the request, ensures this.
+ *
+ * The second condition implies the first, and detects a bug earlier, before the new leader has committed anything.
  */
 import type { Effects, Input } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";

@@ -2,8 +2,8 @@ import { type Engine, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry, type Membership } from "../membership.ts";
 
 /**
- * The memberships that a member may have to reckon with: the one it goes by, and those of its log that are not known to
- * be committed. A protocol in which a change takes effect when it is committed needs both to get on with one under way.
+ * Returns a member's active membership and the uncommitted ones in its log. In a protocol where a change takes effect
+ * on commit, completing a pending change needs quorums of both.
  */
 export function knownMemberships(engine: Engine): Membership[] {
   const { membership, commit, lastIndex } = engine.status;

@@ -1,8 +1,8 @@
 /**
- * What is committed in an epoch is in the log of every leader of a later one.
+ * An entry committed in an epoch is in the log of every leader of a later epoch.
  *
- * Who wins an old epoch late may lack what a newer leader committed; it can commit nothing. Given log matching, a leader
- * that holds the last such entry holds all before it.
+ * A candidate that wins an old epoch late may lack entries that a newer leader committed, but it cannot commit
+ * anything. By log matching, it is enough to check the last committed entry.
  */
 import type { ObservedMember } from "./observed-member.ts";
 import { type CommitAdvance, type ObservedGroup, type Property, violated } from "./property.ts";
@@ -24,7 +24,7 @@ export class LeaderCompleteness implements Property {
     if (index > 0) this.#checkContains(member, index, committed.epochAt(index));
   }
 
-  /** An entry committed in an old epoch, late: those who lead later ones have it all the same. */
+  /** If an old leader commits an entry late, the current leaders of later epochs must already have it. */
   advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
     if (firstNew > to) return;
     const epoch = member.engine.entryAt(to)?.epoch ?? null;

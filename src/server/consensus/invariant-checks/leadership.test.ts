@@ -1,9 +1,9 @@
-/** The properties of elections and of who leads: each is seen to be violated where it is. */
+/** Tests that the election and leadership properties detect violations. */
 import { describe, it } from "node:test";
 import { createMembership } from "../membership.ts";
 import { assertViolation, FakeCluster, hardState, noop, snapshotAt } from "../testing/fake-engines.ts";
 
-/** A group of one. */
+/** Returns a cluster with a single voter. */
 function singleVoter(): FakeCluster {
   const t = new FakeCluster([]);
   t.start(1n, { snapshot: snapshotAt(1, 1, createMembership([1n])), state: hardState({ epoch: 1 }) });
@@ -11,14 +11,14 @@ function singleVoter(): FakeCluster {
 }
 
 describe("election safety", () => {
-  it("two members lead an epoch", () => {
+  it("is violated if two members lead the same epoch", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.lead(2n, 3);
     assertViolation("election safety", /member 3 leads epoch 2, which member 1 has led/, () => t.lead(3n, 2));
   });
 
-  it("a member leads an epoch again in a later life", () => {
+  it("is violated if a member leads the same epoch again after a restart", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.start(1n, { entries: [...t.engine(1n).log], state: hardState({ epoch: 2, vote: 1n }) }, { epoch: 2 });
@@ -27,21 +27,21 @@ describe("election safety", () => {
 });
 
 describe("elected by a quorum", () => {
-  it("a leader has too few votes on disk", () => {
+  it("is violated if a leader has too few durable votes", () => {
     const t = new FakeCluster();
     assertViolation("elected by a quorum", /epoch 2, for which 1 voted on disk: no quorum of voters 1,2,3/, () =>
       t.lead(1n, 2, [1n]),
     );
   });
 
-  it("votes for another, or in another epoch, do not count", () => {
+  it("does not count votes for another candidate or in another epoch", () => {
     const t = new FakeCluster();
     t.vote(2n, 2, 2n);
     t.vote(3n, 1, 1n);
     assertViolation("elected by a quorum", /for which 1 voted/, () => t.lead(1n, 2, [1n]));
   });
 
-  it("a vote counts though its disk is lost afterwards", () => {
+  it("counts a vote even if the voter later loses its disk", () => {
     const t = new FakeCluster();
     t.vote(2n, 2, 1n);
     t.properties.lost(2n);
@@ -53,14 +53,14 @@ describe("elected by a quorum", () => {
 describe("check-quorum", () => {
   const hello = { type: "voteResponse", granted: false } as const;
 
-  it("it hears nobody and goes on", () => {
+  it("is violated if a leader receives no messages and does not step down", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.wait(1n, 4_000);
     assertViolation("check-quorum", /still leads epoch 2, with no active quorum for \d+ ms/, () => t.wait(1n, 1_200));
   });
 
-  it("two of four are none", () => {
+  it("is violated if only two of four voters are active", () => {
     const t = new FakeCluster();
     t.step(1n, { membership: createMembership([1n, 2n, 3n, 4n]) });
     t.lead(1n, 2);
@@ -74,7 +74,7 @@ describe("check-quorum", () => {
     assertViolation("check-quorum", /no active quorum/, () => listen([3n]));
   });
 
-  it("while it stands still no time passes for it", () => {
+  it("does not count the time during which the leader is paused", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.now += 100_000;
@@ -83,7 +83,7 @@ describe("check-quorum", () => {
 });
 
 describe("leadership transfer terminates", () => {
-  it("one that lasts", () => {
+  it("is violated if a transfer to the same target exceeds the time limit", () => {
     const t = singleVoter();
     t.lead(1n, 2);
     t.step(1n, { transferee: 2n });
@@ -97,7 +97,7 @@ describe("leadership transfer terminates", () => {
 });
 
 describe("a leader with a stalled disk resigns", () => {
-  it("a write does not end, and it leads on", () => {
+  it("is violated if a write never completes and the leader does not step down", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.write(1n, [noop(2, 2)]);
@@ -109,7 +109,7 @@ describe("a leader with a stalled disk resigns", () => {
     });
   });
 
-  it("nobody else could work without it", () => {
+  it("does not apply to the only voter", () => {
     const t = singleVoter();
     t.lead(1n, 2);
     t.write(1n, [noop(2, 2)]);
@@ -118,7 +118,7 @@ describe("a leader with a stalled disk resigns", () => {
 });
 
 describe("one vote per epoch", () => {
-  it("a member votes twice, in one life or in two", () => {
+  it("is violated if a member votes again in the same epoch after a restart", () => {
     const t = new FakeCluster();
     const state = hardState({ epoch: 2, vote: 1n });
     t.store(3n, [], { state });

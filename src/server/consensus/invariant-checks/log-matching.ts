@@ -1,8 +1,8 @@
 /**
- * An epoch and an index name one entry with one predecessor: two logs that hold it are equal up to there.
+ * If two logs contain an entry with the same index and epoch, they are identical up to that entry.
  *
- * Looked at when an entry is written: if no pair of entries of that name ever differed in content or in the entry before,
- * the logs agree all the way back, by induction.
+ * Checked when an entry is written: all entries with the same index and epoch must have the same content and the same
+ * preceding epoch. The property follows by induction.
  */
 import type { Effects } from "../engine.ts";
 import { fingerprint } from "./fingerprint.ts";
@@ -13,14 +13,14 @@ interface EntryRecord {
   readonly epoch: number;
   readonly previousEpoch: number;
   readonly fingerprint: number;
-  /** Of another epoch at the same index. */
+  /** The next record in the list for this index, which has a different epoch. */
   readonly other: EntryRecord | null;
 }
 
 export class LogMatching implements Property {
   readonly name = "log matching";
   readonly source = "Raft figure 3; raft.tla LogMatching";
-  /** By index. */
+  /** The entries written so far by any member, by index. */
   readonly #seen: (EntryRecord | undefined)[] = [];
 
   drained(member: ObservedMember, { write }: Effects): void {

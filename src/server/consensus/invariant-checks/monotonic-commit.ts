@@ -1,4 +1,4 @@
-/** In a life, the commit index never goes back and never passes the end of the log. */
+/** Within an incarnation, the commit index never decreases and never exceeds the last log index. */
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 

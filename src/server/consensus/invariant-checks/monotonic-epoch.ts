@@ -1,4 +1,4 @@
-/** A member's epoch never goes back: not in a life, not on its disk, and a life begins where the disk stands at least. */
+/** A member's epoch never decreases, in memory or on disk, and a member restarts with at least its persisted epoch. */
 import type { Effects, EngineStart } from "../engine.ts";
 import type { EngineInspector } from "../inspect.ts";
 import type { ObservedMember } from "./observed-member.ts";

@@ -1,4 +1,6 @@
-/** What an observer knows of one member: its engine now and one input ago, and what its disk was told and has done. */
+/**
+ * The observer's model of one member: its status before and after the latest input, and its issued and durable writes.
+ */
 import type { MemberId } from "../../../environment.ts";
 import type {
   Effects,
@@ -15,7 +17,7 @@ import type { EngineInspector, InspectedState } from "../inspect.ts";
 import { emptyMembership, type Membership } from "../membership.ts";
 import { DiskLog } from "./disk-log.ts";
 
-/** An engine's status, as far as properties look at it. */
+/** A copy of the status fields that the properties use. */
 export class StatusView {
   role: Role = "follower";
   epoch = 0;
@@ -40,51 +42,54 @@ const logStart: Position = { index: 0, epoch: 0 };
 export class ObservedMember {
   readonly id: MemberId;
   readonly #inspector: EngineInspector;
-  /** 0: never started. */
+  /** Counts the member's starts. 0 if it has never started. */
   incarnation = 0;
   #engine: Engine | null = null;
   #options: EngineOptions | null = null;
-  /** Its own clock at the newest input, ms. */
+  /** The member's own clock at the latest input, in ms. */
   #clockMs = 0;
   /**
-   * Time that this life could notice, ms: of a gap between two inputs only as much as may lie between two ticks. While
-   * its process stands still no member can do anything about it.
+   * Running time of this incarnation in ms, excluding process pauses, during which a member cannot act. Each gap
+   * between two inputs counts as at most one heartbeat interval.
    */
   awakeMs = 0;
-  /** The status before and after the newest input. */
+  /** The status before and after the latest input. */
   before: StatusView = new StatusView();
   now: StatusView = new StatusView();
 
-  /** The log with all writes the engine has asked for, and with those that are durable. */
+  /** The log after all issued writes, and after only the durable ones. */
   written: DiskLog = new DiskLog(logStart, []);
   durable: DiskLog = new DiskLog(logStart, []);
-  /** Durable logs of earlier lives that a fault took away. */
+  /** Durable logs of earlier incarnations that were lost to a fault. */
   readonly lostLogs: DiskLog[] = [];
-  /** The durable log before entries of it were dropped, for each time that this happened in the durable epoch. */
+  /** The durable log as it was before each truncation or snapshot installation in the current durable epoch. */
   readonly formerLogs: DiskLog[] = [];
-  /** Asked for, not durable yet; oldest first. */
+  /** Writes that are issued but not durable yet, oldest first. */
   inflight: Write[] = [];
-  /** Number of the last durable write of this life. */
+  /** Number of this incarnation's last durable write. */
   durableWrite = 0;
-  /** The engine's own state on disk. */
+  /** The engine's hard state on disk. */
   durableState: Uint8Array | null = null;
   /** The newest snapshot known to be on disk. */
   snapshot: Position = logStart;
-  /** The highest epoch that ever was in the durable state, and the votes by epoch. */
+  /** The highest epoch ever persisted, and the persisted votes by epoch. */
   durableEpoch = 0;
   readonly durableVotes: Map<number, MemberId> = new Map();
   durablePromiseMs = 0;
   /**
-   * A fault took durable data away: the next start may find less. `shows`: what is left tells so, and the start must say
-   * it; `hidden`: it may look as if it had never been written.
+   * Whether a fault destroyed durable data, so that the next start may recover less. The storage must report a
+   * `detectable` loss. A `hidden` loss may look as if the data had never been written.
    */
   loss: "none" | "detectable" | "hidden" = "none";
 
-  /** The highest index given out as committed in this life, or covered by the snapshot it started from or installed. */
+  /**
+   * The highest index emitted as committed in this incarnation, or covered by a snapshot that it started from or
+   * installed.
+   */
   emitted = 0;
-  /** The commit index that it knew in this life when its effects were last taken. */
+  /** The commit index when this incarnation's effects were last drained. */
   knownCommit = 0;
-  /** The epoch it led when its effects were last taken; 0: it did not lead. */
+  /** The epoch that the member led when its effects were last drained, or 0 if it was not the leader. */
   ledEpoch = 0;
 
   constructor(id: MemberId, inspector: EngineInspector) {
@@ -97,30 +102,31 @@ export class ObservedMember {
     return this.#engine;
   }
 
-  /** What this life was started with. */
+  /** The options of the current incarnation. */
   get options(): EngineOptions {
     if (this.#options === null) throw new Error(`member ${this.id} was never started`);
     return this.#options;
   }
 
-  /** Whether it leads this epoch, as far as it knows. */
+  /** Whether the member considers itself the leader of this epoch. */
   leads(epoch: number): boolean {
     return this.now.role === "leader" && this.now.epoch === epoch;
   }
 
-  /** Whether the newest input left it leading the epoch that it led before. */
+  /** Whether the member led the same epoch before and after the latest input. */
   get staysLeader(): boolean {
     const { before, now } = this;
     return before.role === "leader" && now.role === "leader" && before.epoch === now.epoch;
   }
 
-  /** A life begins with what the disk had: that is durable from now on. */
+  /** Starts an incarnation. Everything that it recovered counts as durable. */
   start(incarnation: number, start: EngineStart, engine: Engine, options: EngineOptions): void {
     if (this.loss !== "none" || start.untrusted) {
       this.lostLogs.push(this.durable, new DiskLog(this.snapshot, []));
       this.snapshot = logStart;
     }
-    // A write that was under way may have reached the disk, and dropped what was there when it was spoken of.
+    // An in-flight write may have reached the disk and removed entries that earlier messages referred to, so keep the
+    // old log.
     if (this.inflight.some(({ truncateFrom, snapshot }) => truncateFrom !== null || snapshot !== null)) {
       this.formerLogs.push(this.durable);
     }
@@ -144,7 +150,7 @@ export class ObservedMember {
     this.ledEpoch = 0;
   }
 
-  /** An input was taken, at this time of its clock. */
+  /** Records an input that was processed at `clockMs` on the member's clock. */
   step(input: Input, clockMs: number): void {
     this.awakeMs += Math.max(0, Math.min(clockMs - this.#clockMs, this.options.heartbeatIntervalMs));
     this.#clockMs = clockMs;
@@ -157,7 +163,7 @@ export class ObservedMember {
     this.now.capture(this.engine);
   }
 
-  /** Its owner took its effects. */
+  /** Records the effects that the owner drained. */
   drain({ write, installSnapshot, committed }: Effects): void {
     if (write !== null) {
       this.written.write(write);
@@ -175,7 +181,8 @@ export class ObservedMember {
       const former = write.truncateFrom !== null || write.snapshot !== null ? this.durable.copy() : null;
       this.durable.write(write);
       if (write.state !== null) this.#setDurableState(write.state);
-      // Also where the same write began the epoch: a candidate that is outvoted at once has said what it held before.
+      // Keep the old log even if this write began the epoch: a candidate that loses at once has already advertised that
+      // log.
       if (former !== null) this.formerLogs.push(former);
       done++;
     }
@@ -196,7 +203,7 @@ export class ObservedMember {
     this.durablePromiseMs = Math.max(this.durablePromiseMs, promiseMs);
   }
 
-  /** A snapshot is on disk. */
+  /** Records a durable snapshot and compacts both logs up to it. */
   snapshotted(position: Position): void {
     if (position.index <= this.snapshot.index) return;
     this.snapshot = { index: position.index, epoch: position.epoch };
@@ -204,7 +211,7 @@ export class ObservedMember {
     this.durable.compact(position);
   }
 
-  /** On disk, but the log need not lead there yet: a start would begin behind it. */
+  /** Records a received snapshot. The log may not reach it yet, but a restart would recover from it. */
   #received(snapshot: SnapshotMeta): void {
     if (snapshot.index > this.snapshot.index) this.snapshot = { index: snapshot.index, epoch: snapshot.epoch };
   }

@@ -1,4 +1,4 @@
-/** A member votes for one candidate in an epoch, whatever life it is in. */
+/** A member votes for at most one candidate per epoch, even across restarts. */
 import type { MemberId } from "../../../environment.ts";
 import type { InspectedMessage } from "../inspect.ts";
 import type { ObservedMember } from "./observed-member.ts";

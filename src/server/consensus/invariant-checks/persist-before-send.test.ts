@@ -4,7 +4,7 @@ import { command } from "../testing/raft-harness.ts";
 
 const response = { session: 1, hintIndex: 0, hintEpoch: 0, lastIndex: 9 };
 describe("persist before send", () => {
-  it("a vote is not on disk", () => {
+  it("is violated if a granted vote is not durable", () => {
     const t = new FakeCluster();
     t.write(3n, [], { state: hardState({ epoch: 2, vote: 1n }) });
     assertViolation("persist before send", /voted for 1 in epoch 2, but the vote is not durable/, () =>
@@ -12,7 +12,7 @@ describe("persist before send", () => {
     );
   });
 
-  it("a candidate's own vote, or the log it stands with, is not on disk", () => {
+  it("is violated if a candidate's own vote or advertised log is not durable", () => {
     const voteRequest = { type: "vote", lastIndex: 2, lastEpoch: 1, transfer: false } as const;
     const t = new FakeCluster();
     assertViolation("persist before send", /voted for 1 in epoch 2/, () =>
@@ -30,7 +30,7 @@ describe("persist before send", () => {
     v.properties.sent(1n, v.message(2n, 2, voteRequest));
   });
 
-  it("acknowledged entries are not on disk, or others are", () => {
+  it("is violated if an acknowledged entry is not durable or differs from the leader's", () => {
     const t = new FakeCluster();
     t.write(2n, [command(1, 2)]);
     assertViolation("persist before send", /holds entry 2, but its durable log ends at 1/, () =>
@@ -45,10 +45,10 @@ describe("persist before send", () => {
     );
   });
 
-  it("what it said of entries holds although a write that was under way in a crash dropped them since", () => {
+  it("allows a claim about entries that a write in flight during a crash later truncated", () => {
     const state = hardState({ epoch: 2, vote: 2n });
     const voteRequest = { type: "vote", lastIndex: 3, lastEpoch: 1, transfer: false } as const;
-    // The crash comes when entry 3 is being dropped, or before it was written at all.
+    // The member crashes either while entry 3 is being truncated, or before it became durable.
     const restart = (wasDurable: boolean): FakeCluster => {
       const t = new FakeCluster();
       t.store(2n, wasDurable ? [command(1, 2), command(1, 3)] : [command(1, 2)], { state });
@@ -63,14 +63,14 @@ describe("persist before send", () => {
     );
   });
 
-  it("a promise would not outlive a restart", () => {
+  it("is violated if a lease promise is longer than the persisted one", () => {
     const t = new FakeCluster();
     const heartbeatResponse = { type: "heartbeatResponse", session: 1, round: 1, sentAt: 0, promiseMs: 500 } as const;
     t.store(2n, [], { state: hardState({ epoch: 1, promiseMs: 499 }) });
     assertViolation("persist before send", /promises 1 500 ms/, () => t.deliver(2n, 1n, 1, heartbeatResponse));
   });
 
-  it("a message leaves before its write, or after the life it is of", () => {
+  it("is violated if a message is sent before its write is durable, or after a restart", () => {
     const t = new FakeCluster();
     const message = t.message(1n, 1, { type: "timeoutNow" }, 1);
     t.write(2n, [command(1, 2)]);
@@ -87,7 +87,7 @@ describe("persist before send", () => {
     assertViolation("persist before send", /waits for write 2/, () => u.properties.sent(2n, next));
   });
 
-  it("forged messages say nothing", () => {
+  it("ignores forged messages", () => {
     const t = new FakeCluster();
     const bytes = t.message(1n, 2, { type: "voteResponse", granted: true }).pieces[0] as Uint8Array;
     t.properties.forged(bytes);

@@ -1,6 +1,7 @@
 /**
- * What a member says of its disk is on its disk by then: votes, acknowledged entries, the log a candidate stands with,
- * promises that outlive a restart; and a message that names a write leaves only when that write is durable.
+ * A member persists state before it sends a message that depends on it: votes, acknowledged entries, the log that a
+ * candidate advertises, and lease promises. A message that waits for a write (`Outbound.after`) is sent only once that
+ * write is durable.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Outbound } from "../engine.ts";
@@ -13,7 +14,7 @@ export class PersistBeforeSend implements Property {
   readonly source =
     "Raft figure 2 (persistent state); etcd-io/raft send(); openraft io_ordering; NodeDB-Lab/nodedb#161";
   readonly #group: ObservedGroup;
-  /** Messages that wait for a write, by their pieces. */
+  /** Messages that wait for a write, keyed by their `pieces` array. */
   readonly #waiting = new WeakMap<readonly Uint8Array[], { readonly incarnation: number; readonly after: number }>();
 
   constructor(group: ObservedGroup) {
@@ -49,7 +50,7 @@ export class PersistBeforeSend implements Property {
       const known = `only ${sender.durablePromiseMs} ms are persisted`;
       violated(this, sender, `promises ${to.toString(16)} ${promiseMs} ms, of which ${known}`, { to, promiseMs });
     }
-    // Once a later epoch is durable, nothing of this one can be taken back by a crash: the member takes no part in it.
+    // Once a later epoch is durable, the member never takes part in this one again, so a crash cannot undo the message.
     if (sender.durableEpoch > epoch) return;
     if (vote !== null) {
       const candidate = vote === "receiver" ? to : sender.id;
@@ -84,13 +85,14 @@ export class PersistBeforeSend implements Property {
   #isDurable(sender: ObservedMember, { epoch, holds, holdsEpoch }: InspectedMessage): boolean {
     if (sender.snapshot.index >= holds) return true;
     const wanted = holdsEpoch ?? this.#epochInLeaderLog(epoch, holds);
-    // Who stands with a log may have to give it up again before the question leaves: it was there.
+    // A candidate's log may be truncated before its request is sent, so it is enough that an earlier durable log had
+    // the entry.
     return [sender.durable, ...sender.formerLogs, ...sender.lostLogs].some(
       (log) => log.last >= holds && (wanted === null || log.contains(holds, wanted)),
     );
   }
 
-  /** The epoch of an entry in the log of who leads this epoch, if that is still known. */
+  /** Returns the epoch of the entry at `index` in the log of this epoch's leader, or null if unknown. */
   #epochInLeaderLog(epoch: number, index: number): number | null {
     for (const member of this.#group.members.values()) {
       if (member.incarnation > 0 && member.leads(epoch)) return member.written.epochAt(index);

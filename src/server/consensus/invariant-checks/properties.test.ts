@@ -1,4 +1,4 @@
-/** Each property holds in the life of a sound group (the swarms show it), and is seen to be violated where it is. */
+/** Tests that each property detects violations. The swarm tests show that the properties hold for correct engines. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Entry, PeerProgress } from "../engine.ts";
@@ -14,13 +14,13 @@ import {
 import { command, membershipEntry } from "../testing/raft-harness.ts";
 
 describe("the properties", () => {
-  it("have each a name and a source", () => {
+  it("each have a unique name and a source", () => {
     const { all } = new FakeCluster().properties;
     assert.equal(new Set(all.map(({ name }) => name)).size, all.length);
     assert.ok(all.every(({ name, source }) => name.length > 0 && source.length > 0));
   });
 
-  it("keep the violation, whoever catches it, and look at nothing after it", () => {
+  it("record the first violation even if it is caught, and then stop checking", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     assert.throws(() => t.lead(2n, 2));
@@ -29,7 +29,7 @@ describe("the properties", () => {
     t.lead(3n, 2);
   });
 
-  it("are told of one life of a member at a time", () => {
+  it("reject an input for an incarnation other than the current one", () => {
     const t = new FakeCluster();
     assert.throws(() => t.properties.stepped(1n, 7, { type: "tick" }, 0), /incarnation 7 of member 1/);
   });
@@ -49,7 +49,7 @@ describe("a pending snapshot is in flight", () => {
   };
   const peers = new Map([[2n, peer]]);
 
-  it("one has failed, and the leader waits on", () => {
+  it("is violated if the leader keeps waiting after the transfer failed", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.step(1n, { peers });
@@ -58,7 +58,7 @@ describe("a pending snapshot is in flight", () => {
     assertViolation("a pending snapshot is in flight", /waits for a snapshot to reach 2/, () => t.drain(1n, {}));
   });
 
-  it("it may be asked for again at once", () => {
+  it("allows the leader to request another snapshot immediately", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.step(1n, { peers });
@@ -69,14 +69,14 @@ describe("a pending snapshot is in flight", () => {
 });
 
 describe("leader append-only", () => {
-  it("a leader drops entries", () => {
+  it("is violated if a leader's last index decreases", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.store(1n, [command(2, 2), command(2, 3)]);
     assertViolation("leader append-only", /ends at 2, it ended at 3/, () => t.step(1n, { lastIndex: 2 }));
   });
 
-  it("a leader writes over its log", () => {
+  it("is violated if a leader overwrites an entry", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.store(1n, [command(2, 2)]);
@@ -85,7 +85,7 @@ describe("leader append-only", () => {
     );
   });
 
-  it("a leader of one epoch may have dropped them before it was elected", () => {
+  it("allows a truncation before the member was elected", () => {
     const t = new FakeCluster();
     t.store(1n, [command(1, 2, "a")]);
     t.write(1n, [], { truncateFrom: 2 });
@@ -94,28 +94,28 @@ describe("leader append-only", () => {
 });
 
 describe("log matching", () => {
-  it("two entries of one epoch and index differ", () => {
+  it("is violated if two entries with the same index and epoch differ", () => {
     const t = new FakeCluster();
     t.write(1n, [command(2, 2, "x")]);
     t.write(2n, [command(2, 2, "x")]);
     assertViolation("log matching", /conflicting entry 2 of epoch 2/, () => t.write(3n, [command(2, 2, "y")]));
   });
 
-  it("they are equal behind different entries", () => {
+  it("is violated if equal entries have different predecessors", () => {
     const t = new FakeCluster();
     t.write(1n, [command(2, 2), command(3, 3)]);
     t.write(2n, [command(1, 2)]);
     assertViolation("log matching", /conflicting entry 3 of epoch 3/, () => t.write(2n, [command(3, 3)]));
   });
 
-  it("a log has a gap", () => {
+  it("is violated if a write leaves a gap", () => {
     const t = new FakeCluster();
     assertViolation("log matching", /writes entry 3 after 1/, () => t.write(1n, [command(1, 3)]));
   });
 });
 
 describe("leader completeness", () => {
-  it("a leader is elected without a committed entry", () => {
+  it("is violated if a leader is elected without a committed entry", () => {
     const t = new FakeCluster([1n, 2n]);
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2), command(2, 3)]);
@@ -123,7 +123,7 @@ describe("leader completeness", () => {
     assertViolation("leader completeness", /without entry 3 of epoch 2/, () => t.lead(3n, 3));
   });
 
-  it("an old leader commits what a newer one lacks", () => {
+  it("is violated if an old leader commits an entry that a newer leader lacks", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     for (const id of [1n, 2n]) t.store(id, [noop(2, 2)]);
@@ -131,7 +131,7 @@ describe("leader completeness", () => {
     assertViolation("leader completeness", /member 3 leads epoch 3 without entry 2/, () => t.step(1n, { commit: 2 }));
   });
 
-  it("who wins an old epoch late may lack what a newer leader committed", () => {
+  it("allows the late winner of an old epoch to lack entries that a newer leader committed", () => {
     const t = new FakeCluster();
     for (const id of [2n, 3n]) t.vote(id, 2, 2n);
     t.lead(1n, 3, [1n, 3n]);
@@ -142,7 +142,7 @@ describe("leader completeness", () => {
 });
 
 describe("the commit rule", () => {
-  it("no quorum has reported the entry durable", () => {
+  it("is violated if the entry is not reported durable on a quorum", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.store(1n, [noop(2, 2)]);
@@ -150,27 +150,27 @@ describe("the commit rule", () => {
     assertViolation("commit rule", /acknowledged by 1: no quorum of voters 1,2,3/, () => t.step(1n, { commit: 2 }));
   });
 
-  it("the disks do not have what they reported", () => {
+  it("is violated if the disks lack an entry that they reported durable", () => {
     const t = new FakeCluster();
     t.properties.diskProbe = (id) => id === 1n;
     t.lead(1n, 2);
     assertViolation("commit rule", /on the disks of 1: no quorum/, () => t.commit(1n, [noop(2, 2)]));
   });
 
-  it("an old entry is committed by counting", () => {
+  it("is violated if an entry of an earlier epoch is committed by counting replicas", () => {
     const t = new FakeCluster();
     for (const id of [1n, 2n, 3n]) t.store(id, [command(1, 2)]);
     t.lead(1n, 2);
     assertViolation("commit rule", /leads epoch 2 and commits entry 2 of epoch 1/, () => t.step(1n, { commit: 2 }));
   });
 
-  it("a follower commits first", () => {
+  it("is violated if a follower commits an entry before any leader", () => {
     const t = new FakeCluster();
     for (const id of [1n, 2n, 3n]) t.store(id, [command(1, 2)]);
     assertViolation("commit rule", /no leader has committed/, () => t.step(2n, { commit: 2 }));
   });
 
-  it("a start knows of commits that were never made", () => {
+  it("is violated if a member starts with a commit index that was never reached", () => {
     const t = new FakeCluster();
     t.store(1n, [command(1, 2)]);
     const entries = [...t.engine(1n).log];
@@ -179,7 +179,7 @@ describe("the commit rule", () => {
     );
   });
 
-  it("counts what a member held when it said so, though a fault has taken it since", () => {
+  it("counts an acknowledged entry even if a fault destroyed it later", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.store(1n, [noop(2, 2)]);
@@ -191,7 +191,7 @@ describe("the commit rule", () => {
 });
 
 describe("state machine safety", () => {
-  it("a member commits another entry than others", () => {
+  it("is violated if two members commit different entries at one index", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     for (const id of [1n, 2n]) t.store(id, [noop(2, 2)]);
@@ -200,7 +200,7 @@ describe("state machine safety", () => {
     assertViolation("state machine safety", /was committed with epoch 2/, () => t.step(3n, { commit: 2 }));
   });
 
-  it("bytes change between commit and giving out", () => {
+  it("is violated if an entry's data changes between commit and emission", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     for (const id of t.engines.keys()) t.store(id, [command(2, 2, "a")]);
@@ -210,7 +210,7 @@ describe("state machine safety", () => {
     );
   });
 
-  it("an entry is left out, or comes twice", () => {
+  it("is violated if a committed entry is skipped", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2), command(2, 3)]);
@@ -221,7 +221,7 @@ describe("state machine safety", () => {
     );
   });
 
-  it("a snapshot is installed over a newer state", () => {
+  it("is violated if an installed snapshot is not newer than the emitted entries", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2)]);
@@ -230,20 +230,20 @@ describe("state machine safety", () => {
     );
   });
 
-  it("two states differ after the same entries", () => {
+  it("is violated if two state machines differ at the same index", () => {
     const t = new FakeCluster();
     t.properties.applied(1n, 1, "a");
     assertViolation("state machine safety", /a different state after entry 1/, () => t.properties.applied(2n, 1, "b"));
   });
 
-  it("more is applied than was given out", () => {
+  it("is violated if the applied index exceeds the emitted index", () => {
     const t = new FakeCluster();
     assertViolation("state machine safety", /applied 2, but only 1/, () => t.properties.applied(1n, 2, "a"));
   });
 });
 
 describe("committed entries are never removed", () => {
-  it("a member drops what it knows to be committed", () => {
+  it("is violated if a member truncates an entry that it knows is committed", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2)]);
@@ -254,7 +254,7 @@ describe("committed entries are never removed", () => {
     );
   });
 
-  it("or does not know", () => {
+  it("is violated if a member truncates a committed entry without knowing that it is committed", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2)]);
@@ -264,8 +264,8 @@ describe("committed entries are never removed", () => {
   });
 });
 
-describe("what only grows", () => {
-  it("an epoch goes back in memory, on disk, or at a start", () => {
+describe("monotonicity", () => {
+  it("is violated if the epoch decreases in memory, on disk or across a restart", () => {
     const t = new FakeCluster();
     t.step(1n, { epoch: 5 });
     assertViolation("monotonic epoch", /from epoch 5 back to 4/, () => t.step(1n, { epoch: 4 }));
@@ -280,7 +280,7 @@ describe("what only grows", () => {
     assertViolation("monotonic epoch", /starts in epoch 4, but persisted 5/, () => v.start(1n, start, { epoch: 4 }));
   });
 
-  it("a commit index goes back, or beyond the log", () => {
+  it("is violated if the commit index decreases or exceeds the last index", () => {
     const t = new FakeCluster();
     assertViolation("monotonic commit index", /from 1 back to 0/, () => t.step(1n, { commit: 0 }));
     const u = new FakeCluster();
@@ -291,7 +291,7 @@ describe("what only grows", () => {
 describe("fresh reads", () => {
   const read = { type: "read", id: 7 } as const;
 
-  it("a read misses what was committed when it was asked", () => {
+  it("is violated if a read misses an entry committed before it was requested", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2)]);
@@ -299,7 +299,7 @@ describe("fresh reads", () => {
     assertViolation("fresh reads", /state at 1; 2 was committed/, () => t.drain(2n, { reads: [{ id: 7, index: 1 }] }));
   });
 
-  it("a leader answers that had been replaced", () => {
+  it("is violated if a deposed leader serves a read", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.lead(2n, 3);
@@ -307,7 +307,7 @@ describe("fresh reads", () => {
     assertViolation("fresh reads", /leader of 2; epoch 3 had one/, () => t.drain(1n, { reads: [{ id: 7, index: 1 }] }));
   });
 
-  it("a leader may answer what was asked before it was replaced", () => {
+  it("allows a leader to serve a read requested before it was deposed, but only once", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.step(1n, {}, read);
@@ -320,7 +320,7 @@ describe("fresh reads", () => {
 describe("configuration safety", () => {
   const four = createMembership([1n, 2n, 3n, 4n]);
 
-  it("a leader changes the membership before its own first entry is committed", () => {
+  it("is violated if a leader changes the membership before committing an entry of its epoch", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.engine(1n).log.push(noop(2, 2), membershipEntry(2, 3, four));
@@ -329,7 +329,7 @@ describe("configuration safety", () => {
     );
   });
 
-  it("a leader changes it twice at once", () => {
+  it("is violated if a leader starts a change before the previous one is committed", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.commit(1n, [noop(2, 2)]);
@@ -342,14 +342,14 @@ describe("configuration safety", () => {
     );
   });
 
-  it("the quorums of two memberships share nobody", () => {
+  it("is violated if consecutive memberships have disjoint quorums", () => {
     const t = new FakeCluster();
     assertViolation("configuration safety", /from voters 1,2,3 to voters 4,5,6/, () =>
       t.write(2n, [membershipEntry(2, 2, createMembership([4n, 5n, 6n]))]),
     );
   });
 
-  it("a member goes by a change that was dropped from its log", () => {
+  it("is violated if a member uses a membership that was truncated from its log", () => {
     const t = new FakeCluster();
     t.write(2n, [membershipEntry(2, 2, four)]);
     t.step(2n, { membership: four });
@@ -358,7 +358,7 @@ describe("configuration safety", () => {
     );
   });
 
-  it("a dropped change does not count", () => {
+  it("ignores a truncated change when checking the next one", () => {
     const t = new FakeCluster();
     t.write(2n, [membershipEntry(2, 2, four)]);
     t.write(2n, [membershipEntry(3, 2, createMembership([1n, 2n]))], { truncateFrom: 2 });
@@ -366,7 +366,7 @@ describe("configuration safety", () => {
 });
 
 describe("snapshots are committed state", () => {
-  it("one stands for an entry that is not committed", () => {
+  it("is violated if a snapshot covers an uncommitted entry", () => {
     const t = new FakeCluster();
     t.store(1n, [command(1, 2)]);
     assertViolation("snapshots are committed state", /only 1 is committed/, () =>
@@ -374,7 +374,7 @@ describe("snapshots are committed state", () => {
     );
   });
 
-  it("one has another epoch, or another membership", () => {
+  it("is violated if a snapshot has the wrong epoch or membership", () => {
     const t = new FakeCluster();
     assertViolation("snapshots are committed state", /epoch 1 is committed there/, () =>
       t.step(1n, {}, { type: "snapshotReceived", from: 2n, snapshot: snapshotAt(1, 2) }),
@@ -385,7 +385,7 @@ describe("snapshots are committed state", () => {
     );
   });
 
-  it("a group may be founded from one", () => {
+  it("allows a cluster to be bootstrapped from a snapshot", () => {
     const t = new FakeCluster([]);
     t.start(1n, { snapshot: snapshotAt(100, 7), state: hardState({ epoch: 7 }) });
     t.start(2n, { snapshot: snapshotAt(100, 7), state: hardState({ epoch: 7 }) });

@@ -1,13 +1,14 @@
 /**
- * The safety of a group of engines, seen from outside: the hub that keeps the accounts and asks every property.
+ * Checks the safety properties of a cluster of engines by observing them. Maintains the shared bookkeeping and calls
+ * every property.
  *
- * An instance observes one group over all lives of all its members, from the founding on: wrap the engine kind with
- * `watched(kind, properties)`, and tell of what engines cannot show (`sent`, `applied`, `lost`). A property that does not
- * hold throws `SafetyViolation` out of the call in which it was seen; it is also kept in `violation`, because the owner of
- * an engine catches what the engine throws. After that nothing more is looked at.
+ * One instance observes one cluster from its bootstrap, across all restarts. Wrap the engine kind with
+ * `withObserver(kind, properties)`, and report the events that engines cannot see (`sent`, `applied`, `lost`). A
+ * violated property throws `SafetyViolation` from the call that detected it. The error is also stored in `violation`,
+ * because an engine's owner catches exceptions. Checking stops after the first violation.
  *
- * Names and sources are those of the Raft paper and of the TLA+ specifications; nothing here knows which protocol runs,
- * beyond what its `EnginePeek` reads. The accounts grow by some numbers an entry and are read in constant time a step.
+ * Property names follow the Raft paper and the TLA+ specifications. This class decodes protocol data only through
+ * `EngineInspector`. The bookkeeping takes a few numbers per entry, and constant time per step.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Engine, EngineOptions, EngineStart, Input, Outbound, Status } from "../engine.ts";
@@ -25,9 +26,9 @@ export class Properties implements EngineObserver, ObservedGroup {
   readonly members: Map<MemberId, ObservedMember> = new Map();
   readonly committed: CommittedLog = new CommittedLog();
   latestLeaderEpoch = 0;
-  /** All of them, with names and sources. */
+  /** All properties that are checked. */
   readonly all: readonly Property[];
-  /** The one that was seen. */
+  /** The first violation, or null. */
   violation: SafetyViolation | null = null;
   readonly #inspector: EngineInspector;
   readonly #commitRule: CommitRule | null;
@@ -35,7 +36,7 @@ export class Properties implements EngineObserver, ObservedGroup {
   #latest: ObservedMember | null = null;
   readonly #on: { readonly [hook in Hook]: readonly Property[] };
 
-  /** @param kind the protocol: which properties are its own, and how to look into its messages and states. */
+  /** @param kind the protocol, which selects the properties and decodes messages and hard states. */
   constructor(kind: Pick<EngineKind, "name" | "inspector">) {
     this.#inspector = kind.inspector;
     this.all = propertiesOf(kind.name, this, kind.inspector);
@@ -54,8 +55,8 @@ export class Properties implements EngineObserver, ObservedGroup {
   }
 
   /**
-   * What disks really hold, for the commit rule, which otherwise goes by what they reported. Give null while disks lose
-   * what they had synced: a quorum that held an entry when it was counted may not hold it now.
+   * Lets the commit rule check the actual disk contents as well as the reported ones. Set it to null while disks can
+   * lose synced data, because a quorum that held an entry when it was counted may have lost it since.
    */
   set diskProbe(probe: DiskProbe | null) {
     if (this.#commitRule !== null) this.#commitRule.diskProbe = probe;
@@ -103,9 +104,9 @@ export class Properties implements EngineObserver, ObservedGroup {
   }
 
   /**
-   * A member's owner hands a message to its transport: the pieces as the engine gave them, so that what they wait for is
-   * known. (What messages say is also looked at when they arrive in an engine, so a simulation that cannot see the
-   * handing over only misses those whose write ends on the way.)
+   * Reports that a member passed a message to its transport. `pieces` must be the engine's original array, which
+   * identifies the write that it waits for. Messages are also checked on arrival, so a simulation that cannot call this
+   * misses only the violations whose write completes while the message is in transit.
    */
   sent(id: MemberId, message: Pick<Outbound, "to" | "pieces">): void {
     if (this.violation !== null) return;
@@ -121,8 +122,8 @@ export class Properties implements EngineObserver, ObservedGroup {
   }
 
   /**
-   * A state machine has applied everything up to `index`, or has taken over a snapshot at it. `fingerprint` is the same
-   * for equal states.
+   * Reports that a state machine has applied everything up to `index`, or restored a snapshot at that index. Equal
+   * states must have equal fingerprints.
    */
   applied(id: MemberId, index: number, fingerprint: number | string): void {
     if (this.violation !== null) return;
@@ -136,26 +137,27 @@ export class Properties implements EngineObserver, ObservedGroup {
   }
 
   /**
-   * A fault has taken data from a member's disk that was durable: its next start may find less. What it said before
-   * stays said, and the group's properties go on to hold. `shows`: whoever reads what is left can tell.
+   * Reports that a fault destroyed durable data on a member's disk, so its next start may recover less. Its earlier
+   * messages still count, and all properties must continue to hold.
+   * @param detectable whether recovery can detect the loss from the remaining data.
    */
   lost(id: MemberId, detectable = false): void {
     const member = this.members.get(id);
     if (member !== undefined) member.loss = detectable && member.loss !== "hidden" ? "detectable" : "hidden";
   }
 
-  /** These bytes, fed to an engine as a peer's message, are no engine's: whoever they name has not said it. */
+  /** Marks a message as forged by the test, so that its claims are not attributed to its apparent sender. */
   forged(bytes: Uint8Array): void {
     this.#forged.add(bytes);
   }
 
-  /** What follows on a violation is its consequence: nothing is looked at any more. */
+  /** Records a violation and rethrows. Checking then stops, because later violations would only be consequences. */
   #failed(error: unknown): never {
     if (error instanceof SafetyViolation) this.violation = error;
     throw error;
   }
 
-  /** Mostly the one that was asked for before: a look-up by a bigint costs more than everything else here. */
+  /** Caches the last member, because a map lookup by bigint costs more than all the other work here. */
   #member(id: MemberId): ObservedMember | undefined {
     const latest = this.#latest;
     if (latest !== null && latest.id === id) return latest;
@@ -174,7 +176,7 @@ export class Properties implements EngineObserver, ObservedGroup {
     return member;
   }
 
-  /** The first start of all: what its disk was given as committed was committed by whoever founded the group. */
+  /** Handles the cluster's first start. Everything that the initial disk marks as committed counts as committed. */
   #bootstrap(member: ObservedMember, { snapshot }: EngineStart): void {
     if (snapshot !== null) this.committed.bootstrap(snapshot);
     this.#recordCommitted(member, member.now.commit);
@@ -182,7 +184,7 @@ export class Properties implements EngineObserver, ObservedGroup {
 
   #advance(member: ObservedMember): void {
     const { before, now } = member;
-    // What a snapshot brought is not in the log; it has a property of its own.
+    // An index committed by installing a snapshot is not in the log. `SnapshotSafety` checks it instead.
     const to = now.commit < now.firstIndex ? 0 : now.commit;
     if (to === 0) return;
     const advance = { from: before.commit + 1, to, firstNew: Math.max(before.commit, this.committed.last) + 1 };

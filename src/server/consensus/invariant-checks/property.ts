@@ -1,6 +1,6 @@
 /**
- * What a property is told. The hub (`properties.ts`) keeps the accounts that several properties read, and calls each
- * property at the moments it has a method for; a property throws `SafetyViolation` when it does not hold.
+ * The interface of a checked property. `Properties` (properties.ts) maintains the shared bookkeeping and calls the
+ * hooks that each property implements. A property throws `SafetyViolation` if it does not hold.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, EngineStart, Input, Outbound } from "../engine.ts";
@@ -9,7 +9,7 @@ import type { CommittedLog } from "./committed-log.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { SafetyViolation } from "./violation.ts";
 
-/** What is known of the whole group. */
+/** The bookkeeping for the whole cluster. */
 export interface ObservedGroup {
   readonly members: ReadonlyMap<MemberId, ObservedMember>;
   readonly committed: CommittedLog;
@@ -17,36 +17,39 @@ export interface ObservedGroup {
   readonly latestLeaderEpoch: number;
 }
 
-/** Commit indexes that a member passed with one input. */
+/** The range of indexes that a member committed in one step. */
 export interface CommitAdvance {
   readonly from: number;
   readonly to: number;
-  /** The first of them that nobody had committed before; above `to`: all were known. */
+  /** The first index in the range that no member had committed before. Greater than `to` if there is none. */
   readonly firstNew: number;
 }
 
 export interface Property {
   readonly name: string;
-  /** Where it is from: a figure or section, a TLA+ invariant, an issue. */
+  /** The origin of the property: a figure or section of a paper, a TLA+ invariant, or a bug report. */
   readonly source: string;
-  /** Before the accounts take a new life up: they still say what the disk should hold. */
+  /** Called on a start before the bookkeeping is updated, so `member` still describes what the disk should hold. */
   starting?(member: ObservedMember, start: EngineStart): void;
   started?(member: ObservedMember, start: EngineStart): void;
-  /** After each input, and after `advanced`; `member.before` and `member.now` say what it did. */
+  /**
+   * Called after each input, following `advanced`. `member.before` and `member.now` hold the status before and after
+   * it.
+   */
   stepped?(member: ObservedMember, input: Input): void;
-  /** An input moved the commit index, and the committed entries are not in the accounts yet. */
+  /** Called when the commit index advances, before the entries are added to `ObservedGroup.committed`. */
   advanced?(member: ObservedMember, advance: CommitAdvance): void;
-  /** The owner got effects, which the accounts have not taken up yet. */
+  /** Called when the owner drains effects, before the bookkeeping is updated. */
   drained?(member: ObservedMember, effects: Effects): void;
-  /** A message left for a peer, or (again) arrived there. */
+  /** Called with a decoded message when it is sent, and again when it is received. */
   messageSeen?(sender: ObservedMember, to: MemberId, message: InspectedMessage): void;
-  /** The owner handed a message to its transport. */
+  /** Called when the owner passes a message to its transport. */
   sent?(sender: ObservedMember, message: Pick<Outbound, "to" | "pieces">): void;
-  /** The state machine has applied everything up to an index. */
+  /** Called when the state machine has applied everything up to an index. */
   applied?(member: ObservedMember, index: number, fingerprint: number | string): void;
 }
 
-/** Throws for a property that does not hold. The words are put together only then. */
+/** Throws a `SafetyViolation` for the property, with the member's current state added to `facts`. */
 export function violated(
   property: Property,
   member: ObservedMember,

@@ -6,8 +6,8 @@ import { isQuorum } from "./quorum.ts";
 
 const ids = fc.uniqueArray(fc.bigInt(1n, 7n), { maxLength: 6 });
 
-describe("a quorum, for properties", () => {
-  it("is what it is for engines", () => {
+describe("isQuorum", () => {
+  it("agrees with the engines' hasQuorum", () => {
     fc.assert(
       fc.property(
         fc.uniqueArray(fc.bigInt(1n, 7n), { minLength: 1, maxLength: 6 }),
@@ -22,7 +22,7 @@ describe("a quorum, for properties", () => {
     );
   });
 
-  it("of two is both, of three two", () => {
+  it("rejects one of two voters and accepts two of three", () => {
     const [two, three] = [createMembership([1n, 2n]), createMembership([1n, 2n, 3n])];
     assert.equal(
       isQuorum(two, (id) => id === 1n),

@@ -1,20 +1,22 @@
 /**
- * What a quorum is, written down a second time: properties that asked the engines' own arithmetic (`membership.ts`) would
- * believe whatever is wrong with it.
+ * An independent implementation of the quorum rules. If the properties used the engines' own (`membership.ts`), they
+ * could not detect bugs in it.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { EngineOptions } from "../engine.ts";
 import type { Membership } from "../membership.ts";
 
-/** Whether those who agree are more than half of each set of voters that is in force; a set of nobody asks for nothing. */
+/** Whether the agreeing members are a majority of each voter set. An empty set always agrees. */
 export function isQuorum({ voters, outgoing }: Membership, agrees: (id: MemberId) => boolean): boolean {
   return moreThanHalf(voters, agrees) && moreThanHalf(outgoing, agrees);
 }
 
-/** As an engine's options say it; null and undefined: majorities. */
+/** The flexible quorum option. Null or undefined means majority quorums. */
 type QuorumOptions = Pick<EngineOptions, "flexibleQuorum">;
 
-/** Whether those who hold an entry are enough to commit it: a quorum, or as many as `EngineOptions.flexibleQuorum` says. */
+/**
+ * Whether the members that hold an entry can commit it: a majority, or the size set by `EngineOptions.flexibleQuorum`.
+ */
 export function isCommitQuorum(
   membership: Membership,
   { flexibleQuorum = null }: QuorumOptions,
@@ -25,7 +27,7 @@ export function isCommitQuorum(
   return voters.filter(holds).length >= Math.min(flexibleQuorum.phase2, voters.length);
 }
 
-/** Whether those who vote for somebody are enough to make it the leader: a quorum, and one of each set that may commit. */
+/** Whether these votes elect a leader. They must be a majority and intersect every commit quorum. */
 export function isElectionQuorum(
   membership: Membership,
   { flexibleQuorum = null }: QuorumOptions,
@@ -33,11 +35,11 @@ export function isElectionQuorum(
 ): boolean {
   if (!isQuorum(membership, votes)) return false;
   const majoritySuffices = flexibleQuorum === null || membership.voters.length === 0;
-  // Those who did not vote are too few to commit anything.
+  // The remaining voters must not form a commit quorum.
   return majoritySuffices || !isCommitQuorum(membership, { flexibleQuorum }, (id) => !votes(id));
 }
 
-/** Whether these can do all by themselves: elect one of them, and commit. */
+/** Whether these members alone can both elect a leader and commit. */
 export function canMakeProgress(
   membership: Membership,
   options: QuorumOptions,
@@ -46,7 +48,7 @@ export function canMakeProgress(
   return isElectionQuorum(membership, options, agrees) && isCommitQuorum(membership, options, agrees);
 }
 
-/** How many of so many voters may be away, and the others get on. */
+/** Returns how many of `voters` voters can fail while the rest still make progress. */
 export function faultTolerance(voters: number, { flexibleQuorum = null }: QuorumOptions): number {
   const minority = Math.floor((voters - 1) / 2);
   if (flexibleQuorum === null) return minority;

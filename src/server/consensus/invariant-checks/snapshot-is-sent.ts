@@ -1,6 +1,6 @@
 /**
- * A leader takes a peer for one that a snapshot is on its way to only while its owner was asked to send one and has not
- * said what became of it. Nothing else goes to such a peer: taken for it for ever, it never catches up.
+ * A leader keeps a peer in the snapshot state only while a requested snapshot transfer has not been reported as
+ * finished. A peer in that state receives no entries, so it would otherwise never catch up.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Input } from "../engine.ts";
@@ -10,9 +10,9 @@ import { type Property, violated } from "./property.ts";
 export class SnapshotIsSent implements Property {
   readonly name = "a pending snapshot is in flight";
   readonly source = "Effects.sendSnapshot; etcd-io/raft ReportSnapshot; databendlabs/openraft#1828";
-  /** How many were asked for and are not reported, by peer. */
+  /** Number of requested transfers whose outcome has not been reported, by peer. */
   readonly #open = new Map<ObservedMember, Map<MemberId, number>>();
-  /** Whose report has come with an input whose effects were not taken yet. */
+  /** Peers whose transfer outcome was reported since the effects were last drained. */
   readonly #reported = new Map<ObservedMember, MemberId[]>();
 
   started(member: ObservedMember): void {

@@ -1,4 +1,4 @@
-/** A snapshot stands for committed entries: its position is one of theirs, with the membership in force there. */
+/** A snapshot's position is that of a committed entry, and its membership is the one in effect there. */
 import type { Effects, EngineStart, Input, SnapshotMeta } from "../engine.ts";
 import { describeMembership, sameMembership } from "../membership.ts";
 import type { ObservedMember } from "./observed-member.ts";

@@ -1,20 +1,20 @@
 /**
- * A leader whose disk hangs makes room for others who can get on without it: its heartbeats alone would keep them from
- * electing one that can work.
+ * A leader with a stalled disk steps down if the other members can make progress without it. Its heartbeats would
+ * otherwise prevent them from electing a working leader.
  *
- * Counted is time as the leader could notice it (`ObservedMember.awakeMs`), and more of it than `diskStallMs` allows.
+ * Time excludes process pauses (`ObservedMember.awakeMs`), and the limit is above `diskStallMs`.
  */
 import type { Effects, Input } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 import { canMakeProgress } from "./quorum.ts";
 
-/** Election timeouts on top of `diskStallMs`. */
+/** Number of election timeouts allowed in addition to `diskStallMs`. */
 const GRACE_TIMEOUTS = 4;
 
 interface IssuedWrite {
   readonly number: number;
-  /** By the member's awake time. */
+  /** When the write was issued, in the member's `awakeMs`. */
   readonly at: number;
 }
 

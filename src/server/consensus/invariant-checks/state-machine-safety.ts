@@ -1,6 +1,6 @@
 /**
- * An index, once committed anywhere, is that entry everywhere and for ever: over restarts, snapshots and epochs. Each
- * member gives out what is committed in order, each entry once a life, and state machines that have applied the same
+ * Once an entry is committed at an index, no member ever commits a different one there, across restarts, snapshots and
+ * epochs. Each member emits committed entries in order, once per incarnation. State machines that have applied the same
  * entries are equal.
  */
 import type { Effects, EngineStart } from "../engine.ts";
@@ -12,7 +12,7 @@ export class StateMachineSafety implements Property {
   readonly name = "state machine safety";
   readonly source = "Raft figure 3; raft.tla StateMachineSafety";
   readonly #group: ObservedGroup;
-  /** What the state was after each index, as the first member to get there said. */
+  /** The state's fingerprint at each index, as reported by the first member to apply it. */
   readonly #states = new Map<number, { readonly fingerprint: number | string; readonly by: bigint }>();
 
   constructor(group: ObservedGroup) {
@@ -50,7 +50,7 @@ export class StateMachineSafety implements Property {
         violated(this, member, `emits entry ${entry.index} after ${last}`, { index: entry.index });
       }
       this.#checkEpoch(member, entry.index, entry.epoch);
-      // The very entry that was looked at when it was committed, unless the log has been compacted since.
+      // If the log still holds this same object, it was already checked on commit and need not be hashed again.
       if (
         member.engine.entryAt(entry.index) !== entry &&
         fingerprint(entry) !== this.#group.committed.fingerprintAt(entry.index)

@@ -1,20 +1,20 @@
 /**
- * A hand-over of leadership comes about or is given up: while it lasts the leader takes no proposals.
+ * A leadership transfer eventually completes or is aborted. The leader refuses proposals while one is in progress.
  *
- * Counted is time as the leader could notice it (`ObservedMember.awakeMs`), and far more of it than any protocol takes.
+ * Time excludes process pauses (`ObservedMember.awakeMs`), and the limit is far above what any protocol needs.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Input } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";
 
-/** Election timeouts that one hand-over may take. */
+/** Number of election timeouts that a transfer may take. */
 const GRACE_TIMEOUTS = 4;
 
 interface ObservedTransfer {
   readonly epoch: number;
   readonly to: MemberId;
-  /** By the leader's awake time. */
+  /** When the transfer was first observed, in the leader's `awakeMs`. */
   readonly since: number;
 }
 

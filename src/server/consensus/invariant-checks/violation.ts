@@ -1,4 +1,4 @@
-/** A property does not hold: what it is called, and the facts (members, epochs, indexes) that show it. */
+/** Reports a violated property, with its name and the evidence (members, epochs, indexes). */
 export class SafetyViolation extends Error {
   override readonly name = "SafetyViolation";
   readonly property: string;

@@ -2,7 +2,7 @@ import type { AcceptedEpochs } from "../engine-kind.ts";
 import { Ballots } from "./ballots.ts";
 import { decodeHardState, noHardState } from "./hard-state.ts";
 
-/** Each slot has its own round, which is never below the epoch of its value. */
+/** In Paxos, each slot records the round in which it was accepted, which is never below the epoch of its value. */
 export const acceptedEpochs: AcceptedEpochs = (bytes) => {
   const saved = bytes === null ? noHardState : decodeHardState(bytes);
   const { decided, runs } = saved.untrusted ? noHardState : saved;

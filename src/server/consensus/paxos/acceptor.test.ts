@@ -9,8 +9,8 @@ const roundsOf = (effects: HarnessEffects): unknown =>
   effects.write?.state === null || effects.write === null ? null : decodeHardState(effects.write.state).runs;
 
 describe("an acceptor", () => {
-  /** After the idea of trex's property tests: every relation of ballots and slots there is. */
-  it("takes a value exactly in the round it promised or a later one, whatever is in the slot", () => {
+  /** Covers every ordering of ballots and slots, following trex's property tests. */
+  it("accepts a value only in the promised round or a later one, for every state of the slot", () => {
     for (const promised of [4, 5, 6]) {
       for (const held of [null, [2, 3], [3, 4], [4, 4]] as const) {
         for (const round of [3, 4, 5, 6, 7]) {
@@ -26,7 +26,7 @@ describe("an acceptor", () => {
               const value = command(epoch, index, `${epoch}/${index} of ${round}`);
               const effects = harness.accept(2n, round, [value]);
               const stored = [null, [1, 1], [2, 3], held, [4, 4], null] as const;
-              // One round, one value; and its leader's list does not fall.
+              // A slot has one value per round, and the epochs of one leader's values never decrease.
               const isKnown = stored[index]?.[1] === round;
               const epochsDecrease = stored.some(
                 (slot, at) => slot?.[1] === round && (at < index ? slot[0] > epoch : at > index && slot[0] < epoch),
@@ -57,7 +57,7 @@ describe("an acceptor", () => {
     }
   });
 
-  it("promises exactly above what it promised, to one proposer a round", () => {
+  it("promises only rounds at or above its promised round, and each round to one proposer", () => {
     for (const promised of [4, 5]) {
       for (const proposer of [0n, 2n, 3n]) {
         for (const round of [3, 4, 5, 6]) {
@@ -68,7 +68,7 @@ describe("an acceptor", () => {
           assert.equal(ofType(sent, "promise").length, shouldPromise ? 1 : 0, description);
           assert.equal(ofType(sent, "nack").length, shouldPromise ? 0 : 1, description);
           if (!shouldPromise || (round === promised && proposer === 2n)) continue;
-          // It leaves when it is on disk.
+          // The promise is sent only once it is durable.
           assert.equal(ofType(sent, "promise")[0]?.after, write?.number, description);
           const state = decodeHardState(write?.state as Uint8Array);
           assert.deepEqual([state.round, state.proposer], [round, 2n], description);
@@ -81,14 +81,14 @@ describe("an acceptor", () => {
     const harness = new PaxosHarness();
     harness.accept(2n, 5, [noop(5, 2)]);
     harness.sync();
-    // The leader is silent and its link broken, so that nothing but the ballot speaks against another.
+    // Drop the link to the leader, so that only the ballot can cause another proposer to be rejected.
     harness.step({ type: "linkLost", peer: 2n });
     assert.equal(ofType(harness.prepare(3n, 4, 2).sent, "nack").length, 1);
     assert.equal(ofType(harness.prepare(3n, 5, 2).sent, "nack").length, 1);
     assert.equal(ofType(harness.prepare(3n, 6, 2).sent, "promise").length, 1);
   });
 
-  it("takes slots in any order, and acknowledges what has no gap before it", () => {
+  it("accepts slots in any order, and acknowledges only the contiguous prefix", () => {
     const harness = new PaxosHarness();
     const late = harness.accept(2n, 5, [command(5, 4)], 0);
     assert.deepEqual([harness.slots, ofType(late.sent, "accepted")[0]?.message.held], [["-", "-", "5/4"], 1]);
@@ -106,7 +106,7 @@ describe("an acceptor", () => {
     assert.deepEqual([harness.slots, filled.write?.truncateFrom], [["=5/2", "5/3", "5/4", "5/5"], 2]);
     assert.deepEqual(ofType(filled.sent, "accepted")[0]?.message.held, 5);
     assert.deepEqual(roundsOf(filled), [{ from: 2, round: 5 }]);
-    // In order again: nothing but the values is written.
+    // Once values arrive in order again, only the entries are written.
     const next = harness.accept(2n, 5, [command(5, 6)], 4);
     assert.deepEqual([next.write?.truncateFrom, next.write?.state], [null, null]);
     assert.deepEqual(
@@ -115,7 +115,7 @@ describe("an acceptor", () => {
     );
   });
 
-  it("writes no value twice that a new leader proposes again, only its round", () => {
+  it("writes only the new round when a new leader re-proposes the same values", () => {
     const harness = new PaxosHarness({
       slots: [
         [3, 3],
@@ -131,12 +131,12 @@ describe("an acceptor", () => {
     ]);
     assert.deepEqual(ofType(again.sent, "accepted")[0]?.message.held, 3);
     assert.equal(ofType(again.sent, "accepted")[0]?.after, again.write?.number);
-    // The leader's own value behind them shows that what was in slot 4 and later was not chosen.
+    // The leader's own value in slot 4 proves that the old values from that slot on were not chosen.
     harness.accept(2n, 5, [noop(5, 4)]);
     assert.deepEqual(harness.slots, ["3/2", "3/3", "=5/4"]);
   });
 
-  it("keeps what may have been chosen behind what it takes", () => {
+  it("keeps possibly chosen values that follow an overwritten slot", () => {
     const harness = new PaxosHarness({
       slots: [
         [3, 3],
@@ -149,7 +149,7 @@ describe("an acceptor", () => {
     assert.deepEqual(harness.engine.entryAt(2)?.data, command(3, 2, "other").data);
   });
 
-  it("believes that a slot is decided only of the leader's own value", () => {
+  it("decides a slot only after accepting the current leader's value for it", () => {
     const harness = new PaxosHarness({
       slots: [
         [3, 3],
@@ -173,7 +173,7 @@ describe("an acceptor", () => {
     );
     assert.deepEqual([effects.committed, harness.engine.status.commit], [[], 1]);
     assert.equal(ofType(effects.sent, "heartbeatResponse")[0]?.message.held, 1);
-    // Slot 3 first: still nothing, slot 2 may hold another value.
+    // Accepting slot 3 first decides nothing, because slot 2 may still hold a different value.
     assert.deepEqual(harness.accept(2n, 5, [command(3, 3)], 3).committed, []);
     assert.deepEqual(
       harness.accept(2n, 5, [command(3, 2, "other")]).committed.map(({ index }) => index),
@@ -181,7 +181,7 @@ describe("an acceptor", () => {
     );
   });
 
-  it("tells its leader where a gap ends", () => {
+  it("reports the end of a gap in its heartbeat response", () => {
     const harness = new PaxosHarness();
     harness.accept(2n, 5, [command(5, 4)]);
     const beat = { toIncarnation: 0, beat: 1, sentAt: 0, decided: 0, wantsResponse: true, trusted: false } as const;
@@ -190,7 +190,7 @@ describe("an acceptor", () => {
     assert.deepEqual([response?.message.held, response?.message.resumes], [1, 4]);
   });
 
-  it("drops what contradicts its round, and what is too far ahead", () => {
+  it("drops values that contradict its current round or are too far ahead", () => {
     const harness = new PaxosHarness();
     harness.accept(2n, 5, [command(4, 2)]);
     const dropped = harness.engine.status.droppedMessages;
@@ -199,11 +199,11 @@ describe("an acceptor", () => {
     assert.deepEqual(harness.accept(2n, 5, [noop(5, 1)]).sent, []);
     assert.equal(harness.engine.status.droppedMessages, dropped + 3);
     assert.deepEqual(harness.slots, ["4/2"]);
-    // Another leader of the same round cannot be.
+    // A round cannot have a second leader.
     assert.deepEqual(harness.accept(3n, 5, [command(5, 3)]).sent, []);
   });
 
-  it("saves with the same write that it passed a change of membership", () => {
+  it("persists the decided index in the same write when a membership change is decided", () => {
     const harness = new PaxosHarness();
     const effects = harness.accept(2n, 5, [change(5, 2, createMembership([1n, 2n])), noop(5, 3)], 2);
     assert.equal(decodeHardState(effects.write?.state as Uint8Array).decided, 2);

@@ -1,13 +1,14 @@
 /**
- * The acceptor: what it holds in its slots, and taking values into them.
+ * The Paxos acceptor: stores accepted values in log slots.
  *
- *     decided ............ | open ........................... last
- *     values for ever      | accepted in rounds (ballots.ts), holes between them
+ *     ............ decided | open ..................................... last
+ *     final values         | values with their rounds (ballots.ts), and holes
  *
- * A slot is accepted whenever its value arrives in the round promised or a later one; a hole before it stays until its
- * own value comes. An acceptor *holds* in a round what it has without a gap behind its decided index: that alone it
- * acknowledges, and that alone counts for a decision. So a decided slot is decided together with all before it, and what
- * a member must never lose is always the beginning of its log (why: docs/internals/paxos.md, "Holes").
+ * A value is accepted whenever it arrives in the promised round or a later one. An empty slot before it remains a hole
+ * until its own value arrives. In a round, an acceptor *holds* the contiguous slots after its decided index that it
+ * accepted in that round. It acknowledges only those, and only those count toward a decision. A slot is therefore
+ * decided together with all earlier slots, and the data that a member must never lose is always a prefix of its log
+ * (see docs/internals/paxos.md, "Holes").
  */
 
 import { formatId } from "../common/format-id.ts";
@@ -18,25 +19,27 @@ import { decide } from "./decided.ts";
 import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import type { PaxosState } from "./state.ts";
 
-/** The most slots that may be missing before a value that is taken: far above what a leader sends ahead. */
+/** Maximum distance of an accepted slot from the end of the log. Far above what a leader has in flight. */
 const maxGap = 4096;
 
 const emptyData = new Uint8Array(0);
 
-/** The last slot that is decided, or accepted in this round without a gap behind what is decided. */
+/** Returns the last slot of the contiguous prefix that is decided or was accepted in this round. */
 export function lastHeldSlot(s: PaxosState, round: number): number {
   const { decided, ballots, log } = s;
   if (decided === log.lastIndex || ballots.at(decided + 1) !== round) return decided;
   return ballots.endOf(decided + 1, log.lastIndex);
 }
 
-/** The first slot behind a gap that is accepted in this round; 0: nothing is. */
+/** Returns the first slot after a gap that was accepted in this round, or 0 if there is none. */
 export function firstSlotAfterGap(s: PaxosState, round: number): number {
   const held = lastHeldSlot(s, round);
   return held === s.log.lastIndex ? 0 : s.ballots.nextIn(round, held);
 }
 
-/** What is in the slots from `first` to the last one, all of them open. */
+/**
+ * Returns the contents of the slots from `first` to the end of the log, with null for a hole. All must be undecided.
+ */
 export function openSlots(s: PaxosState, first: number): (Accepted | null)[] {
   const slots: (Accepted | null)[] = [];
   for (let index = first; index <= s.log.lastIndex; index++) slots.push(slotAt(s, index));
@@ -50,8 +53,8 @@ function slotAt(s: PaxosState, index: number): Accepted | null {
 }
 
 /**
- * Accepts values of consecutive slots in a round that is promised. What is decided, or was accepted in this round, stays
- * as it is. False: they contradict it, or are too far ahead.
+ * Accepts values for consecutive slots in the promised round. Slots that are decided, or were already accepted in this
+ * round, are left unchanged. Returns false if the values contradict those slots or are too far ahead of the log.
  */
 export function accept(s: PaxosState, from: bigint, round: number, entries: readonly Entry[]): boolean {
   const { log, ballots } = s;
@@ -80,7 +83,10 @@ export function accept(s: PaxosState, from: bigint, round: number, entries: read
   return false;
 }
 
-/** Puts values among, before or behind what the open slots hold. False: their leader cannot have proposed all of them. */
+/**
+ * Merges values into the open slots, at any position. Returns false if one leader cannot have proposed all of this
+ * round's values.
+ */
 function mergeIntoOpenSlots(s: PaxosState, round: number, entries: readonly Entry[]): boolean {
   const first = s.decided + 1;
   const slots = openSlots(s, first);
@@ -88,7 +94,7 @@ function mergeIntoOpenSlots(s: PaxosState, round: number, entries: readonly Entr
     const offset = entry.index - first;
     while (slots.length < offset) slots.push(null);
     const known = s.log.at(entry.index);
-    // The same value keeps its place on disk: only the round is new.
+    // If the value is unchanged, keep the stored entry so that only its round has to be written.
     slots[offset] = { entry: known !== null && sameValue(known, entry) ? known : entry, round };
   }
   const monotonic = dropDecreasingEpochs(slots, s.log.epochAt(s.decided) ?? 0);
@@ -96,7 +102,7 @@ function mergeIntoOpenSlots(s: PaxosState, round: number, entries: readonly Entr
   return monotonic !== null;
 }
 
-/** These values instead of whatever the open slots hold. */
+/** Replaces the contents of the open slots. The log is rewritten only from the first slot that differs. */
 export function replaceOpen(s: PaxosState, slots: readonly (Accepted | null)[]): void {
   const first = s.decided + 1;
   let length = slots.length;
@@ -132,7 +138,7 @@ function logDropped(s: PaxosState, slots: readonly (Accepted | null)[], first: n
   if (dropped > 0) s.notice("info", `drops ${dropped} uncommitted entries from ${from} on`, { index: from });
 }
 
-/** The log goes on with this; in which round it is accepted is said elsewhere. */
+/** Appends an entry to the log. The caller records its round in `s.ballots`. */
 export function append(s: PaxosState, entry: Entry): void {
   s.log.append(entry);
   if (entry.kind === EntryKind.membership) {
@@ -147,8 +153,8 @@ function dropFrom(s: PaxosState, index: number): void {
 }
 
 /**
- * What the leader of this round said is decided is so here as far as its values are: an index alone proves nothing
- * across ballots, this member may hold another value there.
+ * Learns the decided index of the current round's leader, but decides only the slots held in that round. A slot
+ * accepted in an earlier ballot may contain a different value.
  */
 export function learnDecided(s: PaxosState, leaderDecided: number): void {
   if (leaderDecided > s.leaderDecided) s.leaderDecided = leaderDecided;

@@ -1,4 +1,4 @@
-/** What a leader owes at the end of a step, whatever the step was: after a decision, and while handing over. */
+/** The leader's follow-up work after every step: reacting to new decisions, and continuing a leadership transfer. */
 
 import { releaseParkedReads } from "../common/reads.ts";
 import { continueTransfer } from "../common/transfer.ts";
@@ -20,6 +20,7 @@ function afterDecision(s: PaxosState, lead: Leadership, before: number): void {
   }
   if (hasPendingChange(s)) return;
   if (lead.waiting.length > 0) proposeWaiting(s, lead);
-  // A slot behind its removal is decided: a quorum of those that stay knows of it for ever.
+  // Step down only once a slot after the removal is decided. A quorum of the remaining voters has then persisted the
+  // removal.
   if (!isVoter(s.membership, s.id) && s.decided > s.changedAt) resign(s, lead, "it is no longer a voter");
 }

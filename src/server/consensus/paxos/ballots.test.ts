@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { Ballots } from "./ballots.ts";
 
 describe("ballots", () => {
-  it("say in which round each slot was accepted", () => {
+  it("report the round in which each slot was accepted", () => {
     const ballots = new Ballots([
       { from: 3, round: 5 },
       { from: 6, round: 0 },
@@ -20,19 +20,19 @@ describe("ballots", () => {
     assert.equal(ballots.lastRound, 5);
   });
 
-  it("nothing changes while one leader's values come in order", () => {
+  it("add no run while one leader's values arrive in order", () => {
     const ballots = new Ballots();
     assert.equal(ballots.extend(1, 4), true);
     assert.equal(ballots.extend(2, 4), false);
     assert.equal(ballots.extend(3, 5), true);
     ballots.trim(2);
     assert.deepEqual(ballots.runs, [{ from: 3, round: 5 }]);
-    // The last run stays when all its slots are decided: the next value goes on with it.
+    // The last run is kept even if all its slots are decided, so that the next value extends it.
     ballots.trim(9);
     assert.equal(ballots.extend(10, 5), false);
   });
 
-  it("are the same as one number a slot", () => {
+  it("match a model that stores one round per slot", () => {
     const rounds = fc.array(fc.nat({ max: 3 }), { maxLength: 12 });
     const replacement = fc.record({ from: fc.integer({ min: 1, max: 12 }), rounds });
     fc.assert(

@@ -1,11 +1,12 @@
 /**
- * In which ballot an acceptor accepted what it holds: the round of each slot, as runs.
+ * The round (ballot) in which an acceptor accepted each slot, run-length encoded.
  *
- *     slot     21 ........ 30 | 31 | 32 ........ (end of the log)
- *     run      from 21, 7     | 31, 0 | 32, 7            round 0: a hole, nothing accepted here yet
+ *     slot     21 ........ 30 | 31    | 32 ........ (end of the log)
+ *     run      from 21, 7     | 31, 0 | 32, 7
  *
- * A round has one leader, so its number stands for the ballot. The last run has no end: it grows with the log, so that
- * while one leader's values arrive in order nothing of this changes, and nothing has to be saved beside the values.
+ * Round 0 marks a hole, in which nothing has been accepted. A round has only one leader, so its number identifies the
+ * ballot. The last run is open-ended. While one leader's values arrive in order, the runs therefore do not change, and
+ * only the values have to be persisted.
  */
 
 export interface Run {
@@ -14,7 +15,7 @@ export interface Run {
 }
 
 export class Ballots {
-  /** Ascending by `from`; neighbours differ in round. */
+  /** Ascending by `from`. Adjacent runs have different rounds. */
   #runs: Run[];
 
   constructor(runs: readonly Run[] = []) {
@@ -25,12 +26,12 @@ export class Ballots {
     return this.#runs;
   }
 
-  /** Round of the run that goes on with the log; 0: there is none, or it is a hole. */
+  /** The round of the last, open-ended run. 0 if there are no runs or the last one is a hole. */
   get lastRound(): number {
     return this.#runs.at(-1)?.round ?? 0;
   }
 
-  /** The round in which the value of a slot was accepted; 0: none was. Of slots in the log only. */
+  /** Returns the round in which a slot was accepted, or 0 if it was not. The slot must be in the log. */
   at(slot: number): number {
     for (let at = this.#runs.length - 1; at >= 0; at--) {
       const run = this.#runs[at] as Run;
@@ -39,7 +40,7 @@ export class Ballots {
     return 0;
   }
 
-  /** The last slot of the run that a slot is in; `last`: of the log. */
+  /** Returns the last slot of the run that contains `slot`. `last` is the last index of the log. */
   endOf(slot: number, last: number): number {
     for (let at = this.#runs.length - 1; at >= 0; at--) {
       const run = this.#runs[at] as Run;
@@ -49,32 +50,32 @@ export class Ballots {
     return last;
   }
 
-  /** The first slot behind this one that was accepted in a round; 0: there is none. */
+  /** Returns the first slot of the next run of `round` that starts after slot `after`, or 0 if there is none. */
   nextIn(round: number, after: number): number {
     for (const run of this.#runs) if (run.from > after && run.round === round) return run.from;
     return 0;
   }
 
-  /** Whether nothing was accepted in one of these slots. */
+  /** Whether any slot from `first` to `last` is a hole. */
   hasHole(first: number, last: number): boolean {
     return this.#runs.some(({ from, round }, at) => {
       return round === 0 && from <= last && (this.#runs[at + 1]?.from ?? Number.POSITIVE_INFINITY) > first;
     });
   }
 
-  /** The log goes on at `slot` with values of a round. Returns whether that begins a run. */
+  /** Records that values of `round` are appended starting at `slot`. Returns true if this starts a new run. */
   extend(slot: number, round: number): boolean {
     if (this.#runs.length > 0 && this.lastRound === round) return false;
     this.#runs.push({ from: slot, round });
     return true;
   }
 
-  /** Slots up to this one are decided: in which round they were accepted is of no interest any more. */
+  /** Discards the runs that cover only decided slots, whose rounds are irrelevant. The last run is always kept. */
   trim(decided: number): void {
     while (this.#runs.length > 1 && (this.#runs[1] as Run).from <= decided + 1) this.#runs.shift();
   }
 
-  /** Replaces everything from `from` on; `rounds` are those of the slots from there. Returns whether runs changed. */
+  /** Replaces the rounds of all slots from `from` on with `rounds`. Returns true if the runs changed. */
   replace(from: number, rounds: readonly number[]): boolean {
     const kept = this.#runs.filter((run) => run.from < from);
     rounds.forEach((round, at) => {
@@ -87,7 +88,7 @@ export class Ballots {
     return !same;
   }
 
-  /** Forgets all of it: the log starts anew. */
+  /** Discards all runs. Used when the log is reset. */
   reset(): void {
     this.#runs = [];
   }

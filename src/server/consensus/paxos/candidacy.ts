@@ -1,16 +1,17 @@
 /**
- * A proposer's phase 1: who was asked, who refused, and what each acceptor reports. A reply in parts counts when all its
- * parts are there, in whatever order they came; parts of another reply of the same acceptor do not fit to them.
+ * A proposer's phase 1 state: the acceptors that were sent a prepare, those that refused, and their promises. A promise
+ * may be split into parts, and counts once all have arrived, in any order. Parts of different replies from one acceptor
+ * are never combined.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { PromiseMessage, ReportedSlot } from "./messages.ts";
 
-/** A whole reply. */
+/** A completely reassembled promise. */
 export interface PromiseReport {
   readonly incarnation: number;
   /** All slots up to here are decided, as far as this acceptor knows. */
   readonly decided: number;
-  /** Index of the first of `slots`: what was asked for. */
+  /** Index of the first element of `slots`, as requested in the prepare. */
   readonly first: number;
   readonly slots: readonly ReportedSlot[];
 }
@@ -18,7 +19,7 @@ export interface PromiseReport {
 class Reply {
   readonly incarnation: number;
   readonly number: number;
-  /** When a part of it came last, and the longest wait for one behind another, in ms. */
+  /** When the latest part arrived, and the longest interval between two parts, in ms. */
   lastPartAt = Number.NEGATIVE_INFINITY;
   maxIntervalMs = 0;
   readonly #parts: (PromiseMessage | undefined)[];
@@ -31,7 +32,7 @@ class Reply {
     this.#missing = parts;
   }
 
-  /** The report, once this part completes it. */
+  /** Adds a part. Returns the report if the reply is now complete and consistent, otherwise null. */
   add(part: PromiseMessage, now: number): PromiseReport | null {
     if (part.parts !== this.#parts.length || this.#parts[part.part] !== undefined) return null;
     if (this.lastPartAt > Number.NEGATIVE_INFINITY)
@@ -45,19 +46,19 @@ class Reply {
       if (each === undefined || each.from !== part.first + slots.length || each.decided !== part.decided) return null;
       slots.push(...each.slots);
     }
-    // What it says is decided must be there.
+    // The reply must include every requested slot that it reports as decided.
     if (part.decided >= part.first + slots.length) return null;
     return { incarnation: this.incarnation, decided: part.decided, first: part.first, slots };
   }
 }
 
 export class Candidacy {
-  /** The first slot asked for: all before it were decided here. */
+  /** The first slot requested in the prepare. All earlier slots are decided on this member. */
   readonly first: number;
   readonly transfer: boolean;
-  /** The write that holds this member's own promise: it counts from when that is durable. */
+  /** The write that persists this member's own promise, which counts only once that write is durable. */
   readonly write: number;
-  /** When prepares that were not answered are sent again. */
+  /** When to resend the prepares that have had no response. */
   resendAt: number;
   readonly contacted: Set<MemberId> = new Set();
   readonly refused: Set<MemberId> = new Set();
@@ -71,17 +72,21 @@ export class Candidacy {
     this.resendAt = setup.resendAt;
   }
 
-  /** Whether an acceptor is in the middle of a promise: a part came within `ms`, or as soon as parts may come by their pace. */
+  /**
+   * Whether a multi-part promise is still arriving: its latest part came within `ms`, or within twice its longest
+   * interval.
+   */
   isReceivingPromise(from: MemberId, now: number, ms: number): boolean {
     const reply = this.#replies.get(from);
     return reply !== undefined && now - reply.lastPartAt < Math.max(ms, 2 * reply.maxIntervalMs);
   }
 
-  /** A part of a promise. Returns the report if it is whole now. */
+  /** Adds a part of a promise. Returns the report if this completes it, otherwise null. */
   add(from: MemberId, incarnation: number, part: PromiseMessage, now: number): PromiseReport | null {
     if (this.reports.has(from)) return null;
     let reply = this.#replies.get(from);
-    // A reply is forgotten for a newer one only: an old part that comes late must not undo what has gathered.
+    // Only a newer reply replaces a partial one, so that a delayed old part does not discard the parts collected so
+    // far.
     const newer = reply === undefined || reply.incarnation !== incarnation || part.reply > reply.number;
     if (reply === undefined || newer) {
       reply = new Reply(incarnation, part);

@@ -13,7 +13,7 @@ const names = (entries: readonly Entry[]): string[] =>
   entries.map(({ epoch, index, kind }) => `${kind === EntryKind.noop ? "=" : ""}${epoch}/${index}`);
 
 describe("a new leader's values", () => {
-  it("are those of the highest rounds", () => {
+  it("are those accepted in the highest round for each slot", () => {
     const reports: Report[] = [
       [accepted(command(2, 5), 4), accepted(command(3, 6), 3)],
       [accepted(command(1, 5), 3), accepted(command(3, 6), 5), accepted(command(4, 7), 4)],
@@ -22,28 +22,29 @@ describe("a new leader's values", () => {
     assert.deepEqual(choose(5, 1, []), []);
   });
 
-  it("have no-ops in gaps, of the epoch before", () => {
+  it("fill gaps with no-ops of the preceding epoch", () => {
     const reports: Report[] = [[null, null, accepted(command(4, 7), 4)], [accepted(command(2, 5), 2)]];
     assert.deepEqual(names(choose(5, 1, reports)), ["2/5", "=2/6", "4/7"]);
     assert.deepEqual(names(choose(5, 1, [[null, accepted(command(3, 6), 3), null]])), ["=1/5", "3/6"]);
   });
 
-  it("never fall in epochs: of two that would, the one of the lower round was not chosen", () => {
-    // Slot 5 was proposed in round 6, slot 6 in round 4: leader 6 had something else, or nothing, in slot 6.
+  it("never decrease in epoch: of two conflicting values, the one from the lower round is dropped", () => {
+    // Slot 5 was proposed in round 6 and slot 6 in round 4, so the leader of round 6 cannot have had this value in slot
+    // 6.
     assert.deepEqual(names(choose(5, 1, [[accepted(command(6, 5), 6)], [null, accepted(command(4, 6), 4)]])), ["6/5"]);
     // Slot 6 was accepted again in round 7, whose leader had nothing of epoch 6 in slot 5.
     assert.deepEqual(names(choose(5, 1, [[accepted(command(6, 5), 6), accepted(command(4, 6), 7)]])), ["=1/5", "4/6"]);
-    // Behind what is decided nothing older can follow.
+    // A value cannot have a lower epoch than the last decided entry.
     assert.deepEqual(names(choose(5, 3, [[accepted(command(2, 5), 8), accepted(command(3, 6), 4)]])), ["=3/5", "3/6"]);
   });
 
-  it("end with a change of membership", () => {
+  it("end at the first membership change", () => {
     const three = change(4, 6, createMembership([1n, 2n, 3n]));
     const reports: Report[] = [[accepted(command(4, 5), 4), accepted(three, 4), accepted(command(4, 7), 4)]];
     assert.deepEqual(names(choose(5, 1, reports)), ["4/5", "4/6"]);
   });
 
-  it("cannot be two of one round", () => {
+  it("are rejected if one round has two values in a slot, or decreasing epochs", () => {
     const expected = /slot 5 has two values of round 4/;
     assert.throws(() => choose(5, 1, [[accepted(command(2, 5), 4)], [accepted(command(3, 5), 4)]]), expected);
     const decreasing = [accepted(command(4, 5), 4), accepted(command(3, 6), 4)];
@@ -51,14 +52,14 @@ describe("a new leader's values", () => {
     assert.equal(dropDecreasingEpochs(decreasing, 0), null);
   });
 
-  it("know the same value by its content", () => {
+  it("are compared by epoch, kind and data", () => {
     assert.equal(sameValue(command(2, 5, "a"), command(2, 5, "a")), true);
     for (const other of [command(3, 5, "a"), command(2, 5, "b"), command(2, 5, "ab"), noop(2, 5)]) {
       assert.equal(sameValue(command(2, 5, "a"), other), false);
     }
   });
 
-  it("hold all that was ever chosen, whoever was asked and whatever got lost", () => {
+  it("include every chosen value, for any quorum and any message loss", () => {
     fc.assert(
       fc.property(fc.nat(), fc.constantFrom(3, 4, 5), fc.integer({ min: 0, max: 3 }), (seed, size, phase2) => {
         new Synod(seed, size, phase2).run(60);
@@ -69,8 +70,9 @@ describe("a new leader's values", () => {
 });
 
 /**
- * Paxos over a few slots by the rules of choice.ts and monotonic-epochs.ts alone: acceptors that hear some of what leaders of growing
- * rounds say, in any order. Chosen is what enough acceptors accepted in one round without a gap before it.
+ * A model of Paxos over a few slots that uses only choice.ts and monotonic-epochs.ts. Acceptors receive an arbitrary
+ * subset of the messages of successive leaders, in any order. A value is chosen once a phase 2 quorum has accepted it,
+ * and all earlier slots, in one round.
  */
 class Synod {
   readonly #random: SeededRandom;
@@ -78,7 +80,7 @@ class Synod {
   readonly #phase1Size: number;
   readonly #promised: number[];
   readonly #slots: (Accepted | null)[][];
-  /** What the leader of each round proposed so far. */
+  /** The values that each round's leader has proposed so far. */
   readonly #lists = new Map<number, Entry[]>();
   readonly #chosen: (Entry | undefined)[] = [];
   #round = 0;
@@ -100,7 +102,7 @@ class Synod {
     }
   }
 
-  /** Somebody's phase 1 with a quorum of acceptors. */
+  /** A new leader runs phase 1 with a random quorum of acceptors. */
   #lead(): void {
     const round = ++this.#round;
     const acceptors = this.#promised.map((_, id) => id).sort(() => this.#random.fraction() - 0.5);
@@ -122,14 +124,14 @@ class Synod {
     this.#lists.set(round, [...list, noop(round, list.length + 1)]);
   }
 
-  /** Any leader that there was goes on: nobody has told it. */
+  /** A random leader proposes a value. It may be a deposed leader that is unaware of later rounds. */
   #propose(): void {
     const round = 1 + this.#random.below(Math.max(1, this.#round));
     const list = this.#lists.get(round);
     if (list !== undefined && list.length < 12) list.push(command(round, list.length + 1));
   }
 
-  /** One message of one leader, new or late, reaches one acceptor. */
+  /** Delivers one accept message, possibly a delayed one, to a random acceptor. */
   #accept(): void {
     const rounds = [...this.#lists.keys()];
     if (rounds.length === 0) return;

@@ -1,29 +1,32 @@
 /**
- * What a new leader proposes for the open slots: phase 2 of Paxos for a whole suffix at once.
+ * Selects the values that a new leader proposes for the open slots: Paxos phase 2a, for a whole log suffix at once.
  *
- * Per slot the value accepted in the highest round that its phase 1 quorum knows; a value that cannot have been chosen
- * (`monotonic-epochs.ts`) counts as none; a slot without a value, before one that has, gets a no-op. The list ends at the first
- * change of membership: nobody proposes behind one that is not decided, so what lies there was proposed by somebody who
- * knew it decided, and if a quorum had accepted it, one of them would have told (proof in docs/internals/paxos.md).
+ * Each slot gets the value accepted in the highest round that the phase 1 quorum reports. Values that cannot have been
+ * chosen are ignored (`monotonic-epochs.ts`), and gaps are filled with no-ops. The list ends at the first membership
+ * change. A leader proposes after a change only once it knows that the change is decided, so if a quorum had accepted a
+ * later slot, one of its members would have reported that decision (proof in docs/internals/paxos.md).
  */
 import { type Entry, EntryKind } from "../engine.ts";
 import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
 
-/** What acceptors report cannot all be true: a broken disk, or no Paxos. Nobody must lead on the strength of it. */
+/**
+ * The acceptors' reports are inconsistent, because of disk corruption or a protocol violation. The candidate must not
+ * become leader.
+ */
 export class ReportsContradict extends Error {
   override readonly name = "ReportsContradict";
 }
 
-/** What one acceptor holds in the open slots, from the first on; null: a hole. It may be shorter than others'. */
+/** One acceptor's open slots, starting at the first, with null for a hole. Reports may differ in length. */
 export type Report = readonly (Accepted | null)[];
 
 const emptyData = new Uint8Array(0);
 
 /**
  * @param first the first open slot: all before it are decided.
- * @param floor epoch of the last decided entry.
- * @param reports of a phase 1 quorum, all from `first` on.
- * @throws ReportsContradict if a round has two values in a slot, or a list that falls.
+ * @param minEpoch the epoch of the last decided entry.
+ * @param reports the reports of a phase 1 quorum, each starting at `first`.
+ * @throws ReportsContradict if a round has two values in a slot, or its values' epochs decrease.
  */
 export function choose(first: number, minEpoch: number, reports: readonly Report[]): Entry[] {
   const length = Math.max(0, ...reports.map((report) => report.length));

@@ -56,18 +56,18 @@ function bytesOf(message: Message, of: Partial<Envelope> = {}): Uint8Array {
   return joined(encodeMessage({ ...envelope, ...of }, message));
 }
 
-describe("Paxos's messages", () => {
-  it("come back as they were sent", () => {
+describe("Paxos messages", () => {
+  it("round-trip through the codec", () => {
     for (const message of messages) assert.deepEqual(decodeMessage(bytesOf(message)), { envelope, message });
   });
 
-  it("do not copy data", () => {
+  it("are encoded without copying entry data", () => {
     const entry = command(3, 7, "a long value");
     const pieces = encodeMessage(envelope, { type: "accept", session: 1, first: 7, decided: 0, entries: [entry] });
     assert.equal(pieces[1], entry.data);
   });
 
-  it("are dropped when they are cut, longer, or anything else", () => {
+  it("fail only with DecodeError if truncated, extended, corrupted or random", () => {
     for (const message of messages) {
       const bytes = bytesOf(message);
       for (let size = 0; size < bytes.length; size++) {
@@ -94,7 +94,7 @@ describe("Paxos's messages", () => {
     );
   });
 
-  it("that no sound engine sends are refused, in words", () => {
+  it("are rejected with a specific error if no correct engine would send them", () => {
     const joint = { voters: [1n], outgoing: [2n], learners: [], learnersNext: [] };
     const jointEntry = {
       ...three,
@@ -120,12 +120,12 @@ describe("Paxos's messages", () => {
     }
     assert.throws(() => decodeMessage(bytesOf(messages[0] as Message, { incarnation: 0 })), /incarnation 0/);
     assert.throws(() => decodeMessage(bytesOf(messages[0] as Message, { round: 2 ** 53 - 1 })), /out of range/);
-    // To a member that joins, and is in round 0, they would look like what it does not have.
+    // A joining member is in round 0, and would treat values accepted in that round as holes.
     const first = { ...accept, decided: 8, entries: [command(0, 7)] };
     assert.throws(() => decodeMessage(bytesOf(first, { round: 0 })), /round 0 cannot have a leader/);
   });
 
-  it("can be peeked at", () => {
+  it("can be decoded by the inspector", () => {
     const inspect = (message: Message): object => {
       const { type, epoch, ...rest } = paxosPeek.message(bytesOf(message)) ?? { type: "", epoch: 0 };
       assert.deepEqual([type, epoch], [message.type, 9]);

@@ -1,4 +1,4 @@
-/** Messages as bytes and back; the layouts are in messages.ts. Nothing that a peer sends is believed unread. */
+/** Encodes and decodes Paxos messages. The layouts are in messages.ts. All input from peers is validated. */
 
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";
 import { entryHeaderSize, finishWithEntries } from "../common/entry-codec.ts";
@@ -15,10 +15,10 @@ import {
 } from "./messages.ts";
 
 const version = 1;
-/** No group gets here by holding elections; leaves room to go on counting. */
+/** Elections cannot reach this round in practice, and the limit leaves headroom to increment it safely. */
 const maxRound = 2 ** 52;
 const slotHeaderSize = 21;
-/** The most parts that one promise may come in. */
+/** Maximum number of parts in one promise. */
 const maxParts = 2 ** 16;
 
 function writeHeader(envelope: Envelope, type: Message["type"], flags: number, bodySize: number): ByteWriter {
@@ -34,7 +34,7 @@ function writeHeader(envelope: Envelope, type: Message["type"], flags: number, b
   return writer;
 }
 
-/** The message in pieces to be sent one behind the other. The entries' data are pieces of their own, not copied. */
+/** Encodes a message as buffers to be sent in order. Each entry's data is a separate buffer and is not copied. */
 export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[] {
   switch (message.type) {
     case "accept":
@@ -134,7 +134,9 @@ function encodePromise(envelope: Envelope, message: PromiseMessage): Uint8Array[
   return pieces;
 }
 
-/** @throws DecodeError for anything a sound engine would not have sent. Entry data are views of `bytes`. */
+/**
+ * @throws DecodeError for any message that a correct engine would not send. Entry data is returned as views of `bytes`.
+ */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);
   const actualVersion = reader.u8();
@@ -220,7 +222,7 @@ function decodeAccept(reader: ByteReader, round: number): Accept {
   const count = reader.u32();
   if (count * entryHeaderSize > reader.remaining) throw new DecodeError(`${count} entries do not fit`);
   if (first + count > Number.MAX_SAFE_INTEGER) throw new DecodeError(`index ${first} is too large`);
-  // Round 0 stands for a hole: what was accepted in it would count as nothing.
+  // Round 0 marks a hole, so values accepted in it would be treated as missing.
   if (round === 0) throw new DecodeError("round 0 cannot have a leader");
   const headers: { kind: EntryKind; epoch: number; size: number }[] = [];
   let newest = 0;

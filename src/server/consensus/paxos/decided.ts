@@ -1,14 +1,15 @@
-/** Moving the decided index, on any member. What a leader then has to do is in after-step.ts. */
+/** Advances the decided index on any member. The leader's follow-up work is in after-step.ts. */
 
 import { InvariantViolation } from "../../../errors.ts";
 import { advanceCommit } from "../common/log-updates.ts";
 import type { PaxosState } from "./state.ts";
 
 /**
- * Everything up to `index` is decided with the values that are here. Given out as such at the end of the turn.
+ * Marks the local values up to `index` as decided. The next `effects()` emits them as committed.
  *
- * Passing a change of membership is saved with the same write as all that comes with it: who accepted anything behind it
- * knows for ever that it is decided, also after its old members are gone.
+ * If this decides a membership change, the decided index is persisted in the same write as the accompanying entries. An
+ * acceptor that has accepted any later slot therefore always knows that the change is decided, even after the old
+ * members are gone.
  */
 export function decide(s: PaxosState, index: number): void {
   const before = s.decided;

@@ -1,4 +1,4 @@
-/** Takes each message from a peer to the room it is for, and drops what is of no use. */
+/** Routes peer messages to their handlers, and drops invalid or stale ones. */
 
 import type { MemberId } from "../../../environment.ts";
 import { unreachable } from "../../../errors.ts";
@@ -18,7 +18,7 @@ import { becomeFollower } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 import { onTimeoutNow } from "./transfer.ts";
 
-/** Bytes from a peer: reads them, notes who speaks, and takes them to their room. */
+/** Decodes a peer's message, records the sender's priority and disk state, and calls the handler. */
 export function onMessage(s: PaxosState, from: MemberId, bytes: Uint8Array): void {
   let envelope: Envelope;
   let message: Message;
@@ -50,7 +50,7 @@ function recordPeerState(s: PaxosState, from: MemberId, envelope: Envelope): voi
   if (p !== undefined) p.stalled = envelope.stalled;
 }
 
-/** False: the message was of no use (late, or from somebody with no business here). */
+/** Returns false if the message was ignored, because it was stale or came from an unexpected sender. */
 function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message): boolean {
   const { round, incarnation, untrusted } = envelope;
   switch (m.type) {
@@ -97,9 +97,9 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
 }
 
 /**
- * An answer from a later round. From a member it ends this one's, so that a member stuck ahead alone comes back into the
- * group; from somebody who is not (a removed member) it means nothing. A deposed leader stands again soon: its
- * followers know it, so the group loses little time.
+ * Handles a response from a higher round. If the sender is a member, this member adopts that round, so that a peer
+ * whose round ran ahead can rejoin the cluster. A response from a removed member is ignored. A deposed leader campaigns
+ * again soon, which keeps the outage short because its followers will accept it.
  */
 function onHigherRound(s: PaxosState, from: MemberId, round: number): boolean {
   if (!isMember(s.membership, from) && !isMember(s.memberships.active, from)) return false;

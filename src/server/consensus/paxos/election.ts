@@ -1,13 +1,14 @@
 /**
- * Becoming the leader of a round.
+ * Leader election for Multi-Paxos.
  *
  *     follower --timeout, link lost--> preCandidate --a quorum would promise--> candidate --a quorum promised--> leader
  *         ^                                 |                                       |
- *         +---- a leader is heard, or too many say no, or a higher round -----------+
+ *         +---- leader contact, too many rejections, or a higher round -------------+
  *
- * Safety is phase 1's (proposer.ts); this room sees to it that somebody gets through it, and that nobody disturbs who
- * has. A survey changes nothing on either side, so a member that nobody needs as leader (cut off, removed, far behind)
- * does not raise rounds. Who meets a higher round, or too many refusals, steps back for a random time: so duels end.
+ * Phase 1 (proposer.ts) provides safety. This module provides liveness: it lets one proposer complete phase 1, and
+ * keeps others from disrupting it. A pre-vote (the `survey` message) changes no persistent state, so a partitioned,
+ * removed or lagging member does not raise the round. A candidate that sees a higher round or too many rejections backs
+ * off for a random time, which resolves dueling proposers.
  */
 import type { MemberId } from "../../../environment.ts";
 import { formatId } from "../common/format-id.ts";
@@ -28,7 +29,7 @@ import { hasPhase1, phase1Possible } from "./quorums.ts";
 import { becomeFollower, resetElectionTimeout, setLeader } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 
-/** Looks at the clock; on everybody but a leader. */
+/** Handles a tick on a non-leader, and starts a pre-vote if an election is due. */
 export function tickElection(s: PaxosState): void {
   const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUncontested(s);
   if ((!early && s.now < s.electionDeadline) || isReceivingPromise(s)) {
@@ -53,19 +54,23 @@ export function tickElection(s: PaxosState): void {
   startPreVote(s);
 }
 
-/** Whether a candidate should wait for promises. Once one is refused, another may prepare this round, too. */
+/**
+ * Whether a candidate should keep waiting for promises. After a refusal, another proposer may be preparing the same
+ * round.
+ */
 function isUncontested(s: PaxosState): boolean {
   return s.candidacy !== null && s.candidacy.refused.size === 0;
 }
 
-/** The link to a peer broke. If it was the leader's, an election follows at once. */
+/** Handles the loss of the connection to the leader by scheduling an early election. */
 export function onLeaderLinkLost(s: PaxosState): void {
   s.leaderLinkLost = true;
   scheduleEarlyElection(s, 0);
 }
 
 function startPreVote(s: PaxosState): void {
-  // It must forget the leader: members that all believe in a dead one would refuse each other for ever (etcd#8334).
+  // Forget the leader. Otherwise members that all still follow a dead leader would reject each other forever
+  // (etcd#8334).
   setLeader(s, 0n);
   s.role = "preCandidate";
   s.candidacy = null;
@@ -91,22 +96,24 @@ function tallyPreVotes(s: PaxosState): void {
 
 export function onPreVote(s: PaxosState, from: MemberId, envelope: Envelope, first: number): void {
   const requestedRound = envelope.round + 1;
-  // A promise must become durable: who can't write would hold out one that never comes, and the round would rise in vain.
+  // A promise must be persisted. A member that cannot write must not grant the pre-vote, or the round would be raised
+  // in vain.
   const couldPromise = !s.untrusted && !s.diskStalled && !isBoundToLeader(s, from);
   const isEligible = requestedRound > s.round && couldPromise && first > s.log.base.index;
   const granted = isEligible && !isReceivingPromise(s) && !rejectLaggingCandidate(s, first);
-  // Both ask at once: one of them waits, or both would prepare the same round and neither get it.
+  // If two members run a pre-vote at once, one yields. Otherwise both would prepare the same round and neither would
+  // win.
   if (granted && s.role === "preCandidate" && hasPrecedence(s, from)) {
     becomeFollower(s, s.round, 0n, `${formatId(from)} takes precedence`);
   }
-  // Whoever was found fit goes first.
+  // Delay this member's early election, so that the candidate that it just supported goes first.
   if (granted && s.earlyElectionAt !== null)
     s.earlyElectionAt = Math.max(s.earlyElectionAt, s.now + 0.5 * s.options.heartbeatIntervalMs);
-  // The answer carries this member's own round, so that one that lags behind catches up.
+  // The response carries this member's round, so that a lagging peer catches up.
   s.send(from, { type: "surveyResponse", requestedRound, granted });
 }
 
-/** Answers are a set: a repeated one counts once, and the first one stands. */
+/** Records a pre-vote response. Only the first one from each peer counts. Returns false if the response is stale. */
 export function onPreVoteResponse(s: PaxosState, from: MemberId, requestedRound: number, granted: boolean): boolean {
   if (s.role !== "preCandidate" || requestedRound !== s.round + 1) return false;
   if (s.preVotes.has(from)) return true;

@@ -1,5 +1,6 @@
 /**
- * Who may stand for leadership, when, and whom it asks: what both the survey (election.ts) and phase 1 (proposer.ts) go by.
+ * Rules shared by the pre-vote (election.ts) and phase 1 (proposer.ts): which members may campaign, when they campaign,
+ * and which voters they contact.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -7,46 +8,55 @@ import { isQuorumActive } from "../common/peer-health.ts";
 import { ascending, isVoter } from "../membership.ts";
 import type { PaxosState } from "./state.ts";
 
-/** Elections ahead of the timeout that follow one loss of a leader; after them, timeouts decide. */
+/**
+ * Maximum number of early elections (before the election timeout) after losing a leader. Further elections wait for the
+ * timeout.
+ */
 export const maxEarlyAttempts = 3;
 
-/** Whether this member could be leader: it votes or is needed, and its disk can be relied on. */
+/**
+ * Returns true if this member may become leader: it is a voter or is needed to finish a membership change, it is
+ * trusted, and its disk is not stalled.
+ */
 export function canCampaign(s: PaxosState): boolean {
   return (s.memberships.canCampaign(s.id, s.decided) || isNeededToFinishChange(s)) && !s.untrusted && !s.diskStalled;
 }
 
 /**
- * Whether this member votes no more, but knows of nothing decided by those that took over. They may not even know that
- * they vote: a proposer need not be an acceptor, so it brings them forward, and gives up when they have decided something.
+ * Returns true if no slot after the latest membership change is known to be decided. The new voters may not know yet
+ * that they are voters, so a non-voter may campaign (a proposer need not be an acceptor). It brings them up to date,
+ * and steps down once they have decided a slot.
  */
 function isNeededToFinishChange(s: PaxosState): boolean {
   return s.membership.voters.length > 0 && s.decided === s.changedAt;
 }
 
-/** Whether this member's promise to a leader forbids it to help elect `candidate` now. */
+/** Returns true if a lease promise to a leader currently forbids this member to help elect `candidate`. */
 export function isBlockedByLease(s: PaxosState, candidate: MemberId): boolean {
   return s.now < s.promiseUntil && candidate !== s.promisee;
 }
 
 /**
- * Whether this member has a leader that lives, and helps nobody else into its place.
+ * Returns true if this member has a live leader and must therefore reject `candidate` (leader stickiness).
  *
- * "Lives" means heard within the shortest election timeout, with the link to it unbroken. A lost link is taken as the
- * death of the process, so that a killed leader is replaced at once; one broken link deposes nobody, because the others,
- * whose links are whole, still refuse. That step is safe only where nobody relies on the refusal: the promise behind
- * lease reads (../common/reads.ts) is kept to its end, whatever became of the link, and over a restart.
+ * A leader is live if a message from it arrived within the minimum election timeout and its link is up. A lost link is
+ * treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot depose the leader,
+ * because the members that are still connected reject the candidate. This shortcut does not apply to the lease promise
+ * that lease reads depend on (../common/reads.ts): it holds until it expires, even if the link is lost or the member
+ * restarts.
  */
 export function isBoundToLeader(s: PaxosState, candidate: MemberId): boolean {
   if (isBlockedByLease(s, candidate)) return true;
   if (s.lead !== null) return isQuorumActive(s, s.lead);
-  // Its own leader asks: it has resigned.
+  // If the candidate is this member's own leader, it has stepped down.
   if (s.leader === 0n || s.leader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.leaderContact + s.options.electionTimeoutMs;
 }
 
 /**
- * Whether this member prepares a round and parts of promises are coming in. All that was accepted may take longer than an
- * election timeout on a slow link: who began anew then would be told all of it again, behind the rest, and never lead.
+ * Returns true if this member is in phase 1 and is still receiving the parts of a promise. On a slow link, a promise
+ * may take longer than an election timeout. Restarting the election would queue another full copy behind the first, and
+ * the candidate would never win.
  */
 export function isReceivingPromise({ candidacy, now, options }: PaxosState): boolean {
   if (candidacy === null) return false;
@@ -54,22 +64,27 @@ export function isReceivingPromise({ candidacy, now, options }: PaxosState): boo
 }
 
 /**
- * Whether this member should lead rather than one that knows of decisions before `first` only, because that one would have to
- * be told too much before it led: more than a message of decisions, or far more than a leader sends without an answer, which
- * the link may not hold at once. Without a leader for long, others pass all the same: perhaps only they are heard by enough, or
- * all hold as much.
+ * Returns true if this member should reject a pre-vote because the candidate, whose first undecided slot is `first`,
+ * lags so far that this member could become leader sooner. That is the case if the decided values that it lacks exceed
+ * one message, or if the promise would exceed 1.5 times `maxInflightBytes`, which the link may be unable to buffer.
+ *
+ * Counts each rejection in `s.lagRejections`, and rejects at most three times while there is no leader. The lagging
+ * candidate may be the only member that can reach a quorum, or every candidate may need an equally large promise.
  */
 export function rejectLaggingCandidate(s: PaxosState, first: number): boolean {
   const { log, decided, options } = s;
   if (first > log.lastIndex || !canCampaign(s)) return false;
   const inOneMessage = log.sliceBytes(first, options.maxMessageBytes).at(-1)?.index ?? 0;
   if (inOneMessage >= decided && log.bytesFrom(first) <= 1.5 * options.maxInflightBytes) return false;
-  // All must let it pass at the same time in the end: each counts from the last leader, and goes on letting pass.
+  // The count is reset only when a leader is known, so eventually all members accept the candidate at the same time.
   s.lagRejections++;
   return s.lagRejections <= 3;
 }
 
-/** Whom a proposer has to ask, sorted: who votes now, and who will if the newest change in its log was chosen. */
+/**
+ * Returns the sorted IDs that a proposer must contact: the current voters, and the voters of the latest membership
+ * change in its log, which may have been chosen.
+ */
 export function electorate(s: PaxosState): readonly MemberId[] {
   const { membership } = s;
   const { active } = s.memberships;
@@ -77,7 +92,10 @@ export function electorate(s: PaxosState): readonly MemberId[] {
   return [...new Set([...membership.voters, ...active.voters])].sort(ascending);
 }
 
-/** Whether a peer goes first where both could stand. */
+/**
+ * Returns true if `peer` should campaign before this member: it has a higher priority, or the same priority and a lower
+ * ID.
+ */
 export function hasPrecedence(s: PaxosState, peer: MemberId): boolean {
   const own = s.options.priority;
   const priority = s.priorities.get(peer) ?? own;
@@ -85,17 +103,17 @@ export function hasPrecedence(s: PaxosState, peer: MemberId): boolean {
 }
 
 /**
- * Plans an election ahead of the timeout. Members wait for different times, the preferred and then the lower ids less,
- * so that they do not get into each other's way.
+ * Schedules an election before the election timeout. The delay is staggered by priority and then by ID, to avoid
+ * dueling proposers.
  */
 export function scheduleEarlyElection(s: PaxosState, delayMs: number): void {
   if (s.earlyElectionAt !== null || s.earlyAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
   const rivals = electorate(s).filter((id) => id !== s.leader && id !== s.id);
-  // Who does not vote goes last.
+  // Non-voters campaign after all voters.
   const rank =
     rivals.filter((id) => hasPrecedence(s, id)).length + (isVoter(s.membership, s.id) ? 0 : s.membership.voters.length);
   const slot = s.options.heartbeatIntervalMs / 5;
-  // A promise comes first; the others' ends a little later than one's own.
+  // Wait for the lease promise to expire, with a margin because the other members' promises may expire slightly later.
   const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + slot / 2 : s.now;
   s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + slot * rank + s.random.between(0, slot / 4);
 }

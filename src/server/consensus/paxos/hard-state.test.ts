@@ -7,7 +7,7 @@ import { decodeHardState, encodeHardState, type HardState, noHardState } from ".
 const numbers = fc.nat({ max: Number.MAX_SAFE_INTEGER });
 
 describe("the hard state", () => {
-  it("comes back as it was written", () => {
+  it("round-trips through encoding and decoding", () => {
     const runs = fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 6 }).map((steps) => {
       let from = 0;
       return steps.map((step, at) => ({ from: (from += step), round: at % 5 }));
@@ -24,7 +24,7 @@ describe("the hard state", () => {
     fc.assert(fc.property(state, (each) => assert.deepEqual(decodeHardState(encodeHardState(each)), { ...each })));
   });
 
-  it("refuses what it did not write", () => {
+  it("rejects truncated input, an unknown version or flag, and invalid runs", () => {
     const bytes = encodeHardState({ ...noHardState, round: 4, runs: [{ from: 2, round: 4 }] });
     for (let size = 0; size < bytes.length; size++) {
       assert.throws(() => decodeHardState(bytes.subarray(0, size)), DecodeError);

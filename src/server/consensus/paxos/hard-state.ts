@@ -1,28 +1,34 @@
 /**
- * What a member must not forget: whom it promised, in which ballots it accepted what its log holds, and what else
- * outlives a crash.
+ * The state that a member persists across crashes: its promise, the ballots in which it accepted the values in its log,
+ * and the other fields of `HardState`.
  *
  *     version u8 (1) | flags u8 (1: untrusted | 2: phase 2 size known) | round u64 | proposer u64 | decided u64
  *     | lease promise ms u32 | phase 2 size u16 | count u32 | count x (from u64 | round u64)
  *
- * The runs are those of `ballots.ts` when this was written; the last one goes on with the log. `decided` need not be the
- * newest, except that a change of membership up to it is known to be decided (see decided.ts).
+ * The runs are those of `ballots.ts` at the time of the write. The last run also covers slots appended later. `decided`
+ * may be stale, but it always covers the latest membership change known to be decided (see decided.ts).
  */
 import type { MemberId } from "../../../environment.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";
 import type { Run } from "./ballots.ts";
 
 export interface HardState {
-  /** The highest round promised, or heard of. */
+  /** The highest round that this member has promised or seen. */
   readonly round: number;
-  /** Whose proposals this member promised to take in `round`; 0n: nobody's. */
+  /** The proposer to which `round` is promised, or 0n if there is none. */
   readonly proposer: MemberId;
   readonly decided: number;
-  /** See `EngineStart.untrusted`: stays until a leader ends it, also over a further restart. */
+  /** See `EngineStart.untrusted`. Stays set, even across restarts, until a leader clears it. */
   readonly untrusted: boolean;
-  /** How long this member promises leaders not to help elect another (lease reads); ms, 0: no such promise. */
+  /**
+   * Duration in ms of this member's lease promises (not to help elect another leader, for lease reads), or 0 if it
+   * makes none.
+   */
   readonly promiseMs: number;
-  /** See quorums.ts; null: the member was not started yet, its options decide. */
+  /**
+   * The phase 2 quorum size (see quorums.ts). Null before the member's first start, which takes the size from the
+   * options.
+   */
   readonly phase2: number | null;
   readonly runs: readonly Run[];
 }

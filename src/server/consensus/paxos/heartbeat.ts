@@ -1,8 +1,9 @@
 /**
- * Heartbeats: how a leader is known to be alive, how it knows that it still leads, and how it finds out what got lost.
+ * Heartbeats show followers that the leader is alive, confirm its leadership, and detect lost messages.
  *
- * A beat is numbered, and its answers bring the number and the leader's own time of sending back. They confirm read
- * indexes, extend leases, and say what the peer holds: what was sent before the beat and is not there is sent again.
+ * Each heartbeat round has a number (`beat`). Responses echo that number and the leader's send time. They confirm read
+ * indexes, extend the lease, and report which slots the peer holds. The leader retransmits any slots that it sent
+ * before the heartbeat and that the peer lacks.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -28,11 +29,11 @@ export function onHeartbeatResponse(
   const { lead } = s;
   const p = lead?.progress.get(from);
   if (lead === null || p === undefined) return false;
-  // Nobody can hold more of this leader's values than there are.
+  // Drop impossible responses: a future heartbeat round or send time, or more slots than the leader has.
   if (m.beat > lead.heartbeatRound || m.sentAt > s.now || m.held > s.log.lastIndex) return false;
   if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.beat);
-  // The drift allowed for is that of this member's own election timeout: of a longer promise no more counts.
+  // The clock drift allowance assumes this member's election timeout, so cap longer promises at that value.
   const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
   if (promiseMs > 0) p.promisedUntil = Math.max(p.promisedUntil, m.sentAt + promiseMs);
   updatePeerProgress(s, p, m);
@@ -66,7 +67,7 @@ function updatePeerProgress(s: PaxosState, p: Progress, { beat, held, resumes }:
     if (from < lossCheck.next)
       retransmit(s, p, from, Math.min(resumes > held ? resumes : lossCheck.next, lossCheck.next) - 1);
   }
-  // It held this at the answer before, and its acknowledgement has not come.
+  // The previous response already reported these slots, but no acknowledgement has arrived. Request another one.
   if (p.heldHint > p.match) sendEmptyAccept(s, p);
   p.heldHint = held;
 }
@@ -75,7 +76,8 @@ function updatePeerProgress(s: PaxosState, p: Progress, { beat, held, resumes }:
 
 export function onHeartbeat(s: PaxosState, from: MemberId, round: number, m: Heartbeat): boolean {
   if (round < s.round) {
-    // The round in the answer tells the sender that its time is over, or frees this member if it is ahead alone.
+    // The nack carries the higher round, which makes the stale leader step down. This also lets this member rejoin if
+    // it is the only one in that round.
     s.send(from, { type: "nack", requestedRound: round });
     return true;
   }

@@ -1,6 +1,7 @@
 /**
- * Paxos's messages and state, as far as checks from outside need to read them: fixed fields only, no values. Layouts in
- * messages.ts. Read in place, without a reader's objects: a simulation does it twice for every message.
+ * Reads the fixed-size fields of Paxos messages and hard state for the invariant checks, without decoding values. See
+ * messages.ts for the layouts. Messages are read in place, without a `ByteReader`, because a simulation inspects each
+ * one twice.
  */
 import { DecodeError } from "../bytes.ts";
 import type { EngineInspector, InspectedMessage, InspectedState } from "../inspect.ts";
@@ -9,7 +10,7 @@ import { headerSize, type Message, typeNumbers } from "./messages.ts";
 
 const roundOffset = 14;
 
-/** Up to the end of the last field that is read here. */
+/** Body size in bytes, up to the end of the last field that this module reads. */
 const bodySizes: { readonly [T in Message["type"]]?: number } = {
   accept: 24,
   accepted: 12,
@@ -21,7 +22,7 @@ interface Layout {
   readonly size: number;
 }
 
-/** By type number. */
+/** Indexed by message type number. */
 const layouts: (Layout | undefined)[] = [];
 for (const type of Object.keys(typeNumbers) as Message["type"][]) {
   layouts[typeNumbers[type]] = { type, size: headerSize + (bodySizes[type] ?? 0) };

@@ -1,4 +1,4 @@
-/** Multi-Paxos as one of the protocols to choose from. */
+/** Describes Multi-Paxos as a selectable consensus engine. */
 import type { EngineKind } from "../engine-kind.ts";
 import { acceptedEpochs } from "./accepted-epochs.ts";
 import { genesis } from "./genesis.ts";

@@ -1,4 +1,4 @@
-/** The beginning of a leadership, and what a leader does to its own slots and to its list of peers. */
+/** Becoming leader, appending the leader's own proposals, and creating the progress state of its peers. */
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
@@ -13,14 +13,14 @@ import { setLeader } from "./role.ts";
 import { startHeartbeatRound } from "./sending.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
-/** Bytes that a value counts against `maxUncommittedBytes`. */
+/** Returns the number of bytes that a value counts against `maxUncommittedBytes`. */
 export function costOf(data: Uint8Array): number {
   return data.length + entryOverheadBytes;
 }
 
 /**
- * Phase 1 is done: this member proposes `values` for the open slots, then a no-op of its own.
- * @param values of consecutive slots from behind the decided ones on.
+ * Completes phase 1: proposes `values` for the undecided slots, followed by a no-op of the new round.
+ * @param values the values for consecutive slots, starting at the first undecided one.
  */
 export function becomeLeader(
   s: PaxosState,
@@ -57,7 +57,7 @@ export function becomeLeader(
     lead.progress.set(id, p);
     const report = reports.get(id);
     if (report === undefined) continue;
-    // What it knows to be decided it holds; the rest it has to accept in this round.
+    // The peer holds every slot that it reported as decided. It must accept the later slots again in this round.
     p.incarnation = report.incarnation;
     p.acknowledged(report.decided);
     p.becomeReplicate(report.decided);
@@ -68,8 +68,9 @@ export function becomeLeader(
 }
 
 /**
- * Proposes a value of this round in the next slot; it is sent and written at the end of the turn. Behind a change of
- * membership that is not decided it has its slot, but waits: nobody knows yet who is to accept it.
+ * Proposes a value of this round for the next slot. It is sent and written at the end of the event-loop iteration.
+ * While a membership change is undecided, the value is assigned its slot but queued, because its acceptors are not
+ * known yet.
  */
 export function proposeOwn(s: PaxosState, lead: Leadership, kind: EntryKind, data: Uint8Array): Entry {
   const entry: Entry = { epoch: s.round, index: s.log.lastIndex + lead.waiting.length + 1, kind, data };
@@ -79,12 +80,12 @@ export function proposeOwn(s: PaxosState, lead: Leadership, kind: EntryKind, dat
   return entry;
 }
 
-/** Whether a change of membership is proposed and not decided. */
+/** Returns true if a membership change is proposed but not yet decided. */
 export function hasPendingChange(s: PaxosState): boolean {
   return s.memberships.activeIndex > s.decided;
 }
 
-/** The change is decided: what waited for it is proposed. */
+/** Proposes the values that were queued behind a membership change, once that change is decided. */
 export function proposeWaiting(s: PaxosState, lead: Leadership): void {
   const { waiting } = lead;
   lead.waiting = [];
@@ -99,7 +100,7 @@ function acceptOwn(s: PaxosState, entry: Entry): void {
   append(s, entry);
 }
 
-/** A peer of which nothing is known. */
+/** Creates the progress state for a peer whose log is unknown. */
 export function newProgress(s: PaxosState, id: MemberId): Progress {
   return new Progress(id, {
     learner: s.memberships.active.learners.includes(id),

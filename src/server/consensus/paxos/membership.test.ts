@@ -1,4 +1,4 @@
-/** Named cases of changing who takes part: the rules of docs/internals/paxos.md, one by one. */
+/** Tests each membership change rule in docs/internals/paxos.md. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { createMembership } from "../membership.ts";
@@ -13,7 +13,7 @@ function cluster(options: Partial<ClusterOptions> = {}): Cluster {
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
 describe("membership", () => {
-  it("everybody is replaced in one step, and writes go on", () => {
+  it("replaces all voters in one change and continues to commit writes", () => {
     const c = cluster({ joiners: [4n, 5n, 6n] });
     const leader = c.elect();
     c.propose(leader, text("before"));
@@ -24,14 +24,14 @@ describe("membership", () => {
     c.runUntil(() => [4n, 5n, 6n].includes(c.leader), 5_000, "a new voter becomes leader");
     c.runUntil(() => c.agree([4n, 5n, 6n]), 5_000, "the new voters converge");
     assert.deepEqual(c.engine(c.leader).status.membership, createMembership([4n, 5n, 6n]));
-    // The old ones know that they are out, and are quiet.
+    // The removed members know of their removal and start no elections.
     for (const id of [1n, 2n, 3n]) assert.deepEqual(c.member(id).membership, createMembership([4n, 5n, 6n]));
     const { epoch } = c.engine(c.leader).status;
     c.run(10_000);
     assert.equal(c.engine(c.leader).status.epoch, epoch);
   });
 
-  it("a change whose leader falls before the new members know is finished by an old one", () => {
+  it("an old voter finishes the change if the leader crashes before the new voters learn of it", () => {
     for (const survivors of ["none", "some"] as const) {
       const c = cluster({ joiners: [4n, 5n, 6n] });
       const leader = c.elect();
@@ -53,7 +53,7 @@ describe("membership", () => {
     }
   });
 
-  it("nothing is proposed behind a change that is not decided; proposals have their slots already", () => {
+  it("values after an undecided change are assigned slots but not proposed until it is decided", () => {
     const harness = new PaxosHarness();
     harness.settle();
     const reconfigured = harness.step({
@@ -73,7 +73,8 @@ describe("membership", () => {
     });
     assert.equal(refused.refused[0]?.reason, "change in progress");
     harness.sync();
-    // Decided by the old ones: two of three, although they are no quorum of four.
+    // The old membership decides the change: two of three voters suffice, although they are not a quorum of the new
+    // four.
     harness.accepted(2n, 3);
     assert.deepEqual([harness.engine.status.commit, harness.slots.slice(2)], [3, ["=2/4", "2/5"]]);
     harness.sync();
@@ -83,7 +84,7 @@ describe("membership", () => {
     assert.equal(harness.engine.status.commit, 5);
   });
 
-  it("a leader that finds a change needs the promises of those it brings, too", () => {
+  it("a candidate that recovers an undecided change also needs promises from a quorum of the new voters", () => {
     const others = change(1, 2, createMembership([1n, 4n, 5n]));
     const harness = new PaxosHarness();
     harness.campaign();
@@ -96,14 +97,14 @@ describe("membership", () => {
     );
     harness.promise(5n);
     assert.equal(harness.engine.status.role, "leader");
-    // What is behind a change that is not decided was proposed by nobody who could have had it chosen.
+    // The value after the undecided change is dropped, because it cannot have been chosen.
     assert.deepEqual(harness.slots, ["+1/2"]);
     harness.sync();
     const decided = harness.accepted(2n, 2);
     assert.deepEqual([decided.committed.at(-1)?.index, harness.slots], [2, ["+1/2", "=2/3"]]);
   });
 
-  it("a proposer that learns of newer members begins again: its promises may be older than the change", () => {
+  it("a candidate that learns of a decided change restarts the election, because its promises may predate the change", () => {
     const others = change(1, 2, createMembership([1n, 4n, 5n]));
     const harness = new PaxosHarness({ slots: [[1, 1]] });
     harness.campaign();
@@ -123,7 +124,7 @@ describe("membership", () => {
     assert.equal(harness.engine.status.epoch, epoch + 1);
   });
 
-  it("a removed member does not learn of it before those that stay have decided something", () => {
+  it("a removed member learns of its removal only after the remaining voters have decided a later slot", () => {
     const harness = new PaxosHarness();
     harness.settle();
     harness.step({ type: "reconfigure", id: 5, change: { set: [], remove: [3n] }, context: new Uint8Array(0) });
@@ -141,13 +142,13 @@ describe("membership", () => {
     assert.deepEqual([harness.engine.status.commit, decidedSentToRemoved()], [4, [4]]);
   });
 
-  it("who is voted out brings those forward who do not know that they vote", () => {
+  it("a removed voter campaigns to update a new voter that has not learned of the change", () => {
     const c = cluster({ voters: [1n], joiners: [2n] });
     c.elect();
     c.isolate(2n);
     const call = c.reconfigure(1n, { set: [{ id: 2n, role: "voter" }], remove: [1n] });
     c.runUntil(() => c.isCommitted(call), 1_000, "decided by member 1 alone");
-    // It gives its removal out only when it is not needed any more.
+    // Member 1 does not emit its removal as committed while it is still needed.
     assert.deepEqual(c.member(1n).membership, createMembership([1n]));
     c.run(5_000);
     assert.equal(c.leader, 0n);

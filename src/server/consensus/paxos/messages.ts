@@ -1,51 +1,54 @@
 /**
- * What members say to each other, and how it looks on the wire (little endian). `codec.ts` writes and reads it.
+ * The Paxos messages and their wire format (little endian). `codec.ts` encodes and decodes them.
  *
- *     message = version u8 (1) | type u8 | flags u8 | stance u8 | priority i32 | incarnation u32 | phase 2 size u16
- *               | round u64 | body
- *     stance  = 1: sender is untrusted | 2: sender's disk is stalled
+ *     message      = version u8 (1) | type u8 | flags u8 | sender flags u8 | priority i32 | incarnation u32
+ *                    | phase 2 size u16 | round u64 | body
+ *     sender flags = 1: sender is untrusted | 2: sender's disk is stalled
  *
  *      1 accept             session u32 | first u64 | decided u64 | count u32
- *                           | count x (kind u8 | epoch u64 | length u32) | the entries' data, one behind the other
+ *                           | count x (kind u8 | epoch u64 | length u32) | the entries' data, concatenated
  *      2 accepted           session u32 | held u64
  *      3 heartbeat          session u32 | to incarnation u32 | beat u64 | sent f64 | decided u64
- *                                                                            flags 1: answer | 2: trusted again
+ *                                                                    flags 1: wants response | 2: trusted again
  *      4 heartbeatResponse  session u32 | beat u64 | sent f64 | promise ms u32 | held u64 | resumes u64
  *      5 survey             first u64
- *      6 surveyResponse     asked round u64                                  flags 1: yes
+ *      6 surveyResponse     requested round u64                              flags 1: granted
  *      7 prepare            first u64                                        flags 1: transfer
  *      8 promise            first u64 | decided u64 | reply u32 | part u32 | parts u32 | from u64 | count u32
  *                           | count x (kind u8 | epoch u64 | round u64 | length u32) | data
- *      9 nack               asked round u64
+ *      9 nack               requested round u64
  *     10 timeoutNow         -
  *     11 readRequest        token u64
  *     12 readResponse       token u64 | index u64                            flags 1: ok
  *
- * The ballot of accept, heartbeat, prepare and their answers is the sender's round in the header, with the sender (of an
- * answer: the receiver) as proposer.
+ * A survey is a pre-vote. The ballot of an accept, heartbeat or prepare consists of the round in the header and the
+ * sender as proposer. In a response, the proposer is the receiver.
  */
 import type { Entry } from "../engine.ts";
 
-/** What every message says about its sender. */
+/** The header fields that describe the sender of every message. */
 export interface Envelope {
   readonly round: number;
-  /** A number the sender drew when it started: tells a restarted member from the one before. Never 0. */
+  /** A random nonzero number chosen at startup, which lets peers detect that the sender has restarted. */
   readonly incarnation: number;
   readonly priority: number;
   readonly untrusted: boolean;
   readonly stalled: boolean;
-  /** See quorums.ts: members that count differently must not work together. */
+  /** The sender's phase 2 quorum size (see quorums.ts). Members drop messages from peers with a different size. */
   readonly phase2: number;
 }
 
-/** Phase 2: accept these values of consecutive slots in my round. */
+/** Phase 2 request: asks the receiver to accept values for consecutive slots in the sender's round. */
 export interface Accept {
   readonly type: "accept";
-  /** Counts how often the leader had to start anew with this peer, because it came back as another incarnation. */
+  /**
+   * The leader's replication session with this peer. Incremented whenever the leader detects that the peer has
+   * restarted.
+   */
   readonly session: number;
-  /** Index of the first of `entries`; also without any. */
+  /** The slot of the first entry. Set even if `entries` is empty. */
   readonly first: number;
-  /** All slots up to here are decided, with the values that the leader of this round has there. */
+  /** All slots up to this one are decided, with the values that this round's leader holds. */
   readonly decided: number;
   readonly entries: readonly Entry[];
 }
@@ -53,23 +56,23 @@ export interface Accept {
 export interface AcceptedMessage {
   readonly type: "accepted";
   readonly session: number;
-  /** All slots up to here are decided, or accepted in this round; durable. */
+  /** All slots up to this one are durable on the sender, and are decided or accepted in this round. */
   readonly held: number;
 }
 
 export interface Heartbeat {
   readonly type: "heartbeat";
   readonly session: number;
-  /** The incarnation of the receiver that the leader knows; 0: none yet. */
+  /** The receiver's incarnation as known to the leader, or 0 if it is not known yet. */
   readonly toIncarnation: number;
-  /** Numbers the heartbeats of a leader that ask for an answer. */
+  /** The number of the leader's heartbeat round, echoed in the response. */
   readonly beat: number;
-  /** The leader's own clock when it sent this; comes back in the answer, so that a lease starts at the sending. */
+  /** The send time on the leader's clock. The response echoes it, so that the lease is measured from the send time. */
   readonly sentAt: number;
   /** As in `Accept`. */
   readonly decided: number;
   readonly wantsResponse: boolean;
-  /** The receiver, in the incarnation named, has again everything it ever acknowledged. */
+  /** True if the receiver, in incarnation `toIncarnation`, has recovered everything that it ever acknowledged. */
   readonly trusted: boolean;
 }
 
@@ -78,37 +81,48 @@ export interface HeartbeatResponse {
   readonly session: number;
   readonly beat: number;
   readonly sentAt: number;
-  /** From the receipt of the heartbeat on, the sender helps elect nobody else for this long; 0: no promise. */
+  /**
+   * The sender will not help elect another leader for this many ms after receiving the heartbeat. 0 means no lease
+   * promise.
+   */
   readonly promiseMs: number;
-  /** As in `AcceptedMessage`, but perhaps not durable yet: tells what to send, not what counts. */
+  /**
+   * As in `AcceptedMessage`, but not necessarily durable. It guides retransmission and does not count towards a quorum.
+   */
   readonly held: number;
-  /** The first slot behind a gap that was accepted in this round; 0: nothing is behind `held`. */
+  /** The first slot after the gap that was accepted in this round, or 0 if no slot after `held` was. */
   readonly resumes: number;
 }
 
-/** Phase 1: take no proposals of lower rounds any more, and tell me what you accepted from slot `first` on. */
+/**
+ * Phase 1 request: asks the receiver to reject lower rounds and to report what it has accepted from slot `first`
+ * onwards.
+ */
 export interface Prepare {
   readonly type: "prepare";
   readonly first: number;
-  /** The leader itself asked for this election. */
+  /** True if the leader requested this election (leadership transfer). */
   readonly transfer: boolean;
 }
 
-/** What an acceptor holds in a slot, as it tells a proposer. */
+/** The content of one slot, as an acceptor reports it in a promise. */
 export interface ReportedSlot {
   readonly entry: Entry;
-  /** 0 for a hole, and for what is decided anyway. */
+  /** The round in which the value was accepted, or 0 for a hole or a decided slot. */
   readonly round: number;
 }
 
-/** One part of the answer to a prepare: it counts when all parts of one reply are there. */
+/** One part of the response to a prepare. The promise counts once all parts of the same reply have arrived. */
 export interface PromiseMessage {
   readonly type: "promise";
-  /** As asked. */
+  /** The `first` slot of the prepare. */
   readonly first: number;
   /** All slots up to here are decided. */
   readonly decided: number;
-  /** Numbers the replies of this incarnation: parts of different ones do not fit together. */
+  /**
+   * Sequence number of the reply within the sender's incarnation and round. Parts of different replies cannot be
+   * combined.
+   */
   readonly reply: number;
   /** From 0 to `parts` - 1. */
   readonly part: number;
@@ -123,12 +137,12 @@ export type Message =
   | AcceptedMessage
   | Heartbeat
   | HeartbeatResponse
-  /** Would you promise, if I prepared the round after mine from slot `first` on? */
+  /** Pre-vote: asks whether the receiver would promise the sender's next round, for slot `first` onwards. */
   | { readonly type: "survey"; readonly first: number }
   | { readonly type: "surveyResponse"; readonly requestedRound: number; readonly granted: boolean }
   | Prepare
   | PromiseMessage
-  /** No promise in round `asked`. The sender's own round is in the envelope. */
+  /** Rejects round `requestedRound`. The sender's own round is in the envelope. */
   | { readonly type: "nack"; readonly requestedRound: number }
   | { readonly type: "timeoutNow" }
   | { readonly type: "readRequest"; readonly token: number }

@@ -1,29 +1,31 @@
 /**
- * Epochs never fall along what is decided (I1): whoever applies an entry of a later epoch knows that nothing of an
- * earlier one can follow, and the owner relies on it.
+ * Maintains invariant I1: epochs never decrease along the decided slots. The replica relies on this: once it applies an
+ * entry of a later epoch, no entry of an earlier epoch can follow.
  *
- * Every leader proposes a list that rises and that holds, by the safety of Paxos, everything chosen in earlier rounds.
- * Acceptors and new leaders see pieces of several such lists. Where two of the pieces fall, slot s before slot t with
- * epoch(s) > epoch(t), the one accepted in the lower round was not chosen and never will be: the list of the higher
- * round's leader has the other one, and would fall if it held both. Two of one round cannot fall: one list has both.
+ * Every leader proposes a sequence whose epochs do not decrease and which, by Paxos safety, contains everything chosen
+ * in earlier rounds. Acceptors and new leaders see fragments of several such sequences. If slot s precedes slot t and
+ * epoch(s) > epoch(t), the value accepted in the lower round was not chosen and never will be: the sequence of the
+ * higher round contains the other value, and could not contain both without decreasing. Two values accepted in the same
+ * round cannot decrease, because they belong to the same sequence.
  */
 import type { Entry } from "../engine.ts";
 
-/** What an acceptor holds in a slot: the value, and the round it was accepted in. */
+/** The value that an acceptor holds in a slot, and the round in which it was accepted. */
 export interface Accepted {
   readonly entry: Entry;
   readonly round: number;
 }
 
 /**
- * The same slots without values that cannot have been chosen. The result rises from `floor` on, holes aside.
- * @param slots of consecutive indexes; null: a hole.
- * @param floor epoch of the last decided entry before them.
- * @returns null if two of one round fall: what no leader proposes.
+ * Replaces values that cannot have been chosen with holes. The remaining epochs are at least `floor` and do not
+ * decrease.
+ * @param slots consecutive slots; null is a hole.
+ * @param floor the epoch of the last decided entry before `slots`.
+ * @returns null if the epoch decreases between two values of the same round, which no leader proposes.
  */
 export function dropDecreasingEpochs(slots: readonly (Accepted | null)[], floor: number): (Accepted | null)[] | null {
   const result: (Accepted | null)[] = [];
-  /** Places in `result` that hold a value, ascending in index and epoch. */
+  /** Positions in `result` that hold a value, in ascending order of index and epoch. */
   const retained: number[] = [];
   for (const slot of slots) {
     result.push(null);

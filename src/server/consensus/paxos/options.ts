@@ -1,10 +1,10 @@
-/** Refuses options that cannot work with Multi-Paxos, beside those that cannot work at all. */
+/** Validates the options specific to Multi-Paxos, in addition to those common to all engines. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../common/options.ts";
 import type { EngineOptions } from "../engine.ts";
 import { maxMembers } from "../membership.ts";
 
-/** @throws QuorateError `CONFIG` naming the option, its value and what it should be. */
+/** @throws QuorateError `CONFIG` with the option's name, its value and the valid range. */
 export function checkPaxosOptions(options: EngineOptions): void {
   checkOptions(options);
   const size = options.flexibleQuorum?.phase2 ?? null;

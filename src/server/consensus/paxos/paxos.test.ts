@@ -15,8 +15,8 @@ import { change, command, noop, ofType, PaxosHarness, reported } from "./testing
 const emptyStart = { state: null, snapshot: null, entries: [], untrusted: false };
 const context = new Uint8Array(0);
 
-describe("a Paxos engine's start", () => {
-  it("from genesis gives out slot 1 and knows the members", () => {
+describe("Paxos engine startup", () => {
+  it("from genesis, emits slot 1 as committed and knows the membership", () => {
     const first = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
     const engine = new Paxos({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, ...first }, 0);
     assert.deepEqual(engine.effects().committed, first.entries);
@@ -24,13 +24,13 @@ describe("a Paxos engine's start", () => {
     assert.throws(() => genesis(createMembership([]), new Uint8Array()), /no voter/);
   });
 
-  it("from nothing waits to be told", () => {
+  it("with empty storage, stays a follower and never campaigns", () => {
     const engine = new Paxos({ ...defaultEngine, id: 1n, seed: 1 }, emptyStart, 0);
     for (let now = 0; now < 10_000; now += 50) engine.step({ type: "tick" }, now);
     assert.deepEqual([engine.status.role, engine.status.epoch, engine.status.lastIndex], ["follower", 0, 0]);
   });
 
-  it("alone leads at once", () => {
+  it("a single voter becomes leader immediately", () => {
     const harness = new PaxosHarness({ voters: [1n] });
     harness.tick(1);
     harness.sync();
@@ -38,7 +38,7 @@ describe("a Paxos engine's start", () => {
     assert.deepEqual([harness.engine.status.role, committed], ["leader", [noop(2, 2)]]);
   });
 
-  it("refuses options that cannot work, and a state that it did not write", () => {
+  it("rejects invalid options and an unreadable hard state", () => {
     const make = (options: object, state: Uint8Array | null = null): Paxos =>
       new Paxos({ ...defaultEngine, id: 1n, seed: 1, ...options }, { ...emptyStart, state }, 0);
     const isError = (code: string, pattern: RegExp) => (error: unknown) =>
@@ -48,7 +48,7 @@ describe("a Paxos engine's start", () => {
     assert.throws(() => make({}, new Uint8Array([9])), isError("CORRUPT", /version 9/));
   });
 
-  it("takes a round that a snapshot shows, though its own state does not know of it", () => {
+  it("adopts the snapshot's round if it is higher than the hard state's", () => {
     const snapshot = { index: 9, epoch: 6, membership: createMembership([1n, 2n, 3n]) };
     const harness = new PaxosHarness({ state: { round: 4 }, start: { snapshot, entries: [] } });
     assert.equal(harness.engine.status.epoch, 6);
@@ -56,7 +56,7 @@ describe("a Paxos engine's start", () => {
 });
 
 describe("a Paxos engine", () => {
-  it("refuses what it cannot take, saying why", () => {
+  it("rejects requests that it cannot serve, with the reason", () => {
     const harness = new PaxosHarness();
     const { epoch } = harness.engine.status;
     const reasons = (input: Input): string[] => harness.step(input).refused.map(({ reason }) => reason);
@@ -82,7 +82,7 @@ describe("a Paxos engine", () => {
     ]);
   });
 
-  it("bounds what is not decided, but takes one value whatever its size", () => {
+  it("limits undecided bytes, but admits a single value of any size", () => {
     const harness = new PaxosHarness({ options: { maxUncommittedBytes: 100 } });
     harness.settle();
     assert.equal(harness.propose("x".repeat(200)).accepted.length, 1);
@@ -92,7 +92,7 @@ describe("a Paxos engine", () => {
     assert.equal(harness.propose("y").accepted.length, 1);
   });
 
-  it("promotes a learner when it has caught up", () => {
+  it("promotes a learner only after it has caught up", () => {
     const harness = new PaxosHarness({ learners: [4n] });
     harness.settle();
     const promote = { set: [{ id: 4n, role: "voter" as const }], remove: [] };
@@ -107,7 +107,7 @@ describe("a Paxos engine", () => {
     assert.equal(harness.step({ type: "reconfigure", id: 1, change: promote, context }).accepted.length, 1);
   });
 
-  it("sends a snapshot to a peer that needs what is forgotten, and goes on behind it", () => {
+  it("sends a snapshot to a peer that needs compacted slots, then resumes replication after it", () => {
     const harness = new PaxosHarness();
     harness.settle([2n]);
     for (let i = 0; i < 4; i++) harness.propose(`${i}`);
@@ -131,7 +131,7 @@ describe("a Paxos engine", () => {
     );
   });
 
-  it("answers reads by a beat that began after them, or by its lease", () => {
+  it("confirms a read with a heartbeat round started after it, or with the lease", () => {
     const harness = new PaxosHarness({ options: { leaseReads: true } });
     harness.settle();
     const requested = harness.step({ type: "read", id: 7 });
@@ -142,14 +142,14 @@ describe("a Paxos engine", () => {
     assert.deepEqual(harness.receive(2n, { type: "heartbeatResponse", ...response, beat: beatNumber - 1 }).reads, []);
     const confirmed = harness.receive(3n, { type: "heartbeatResponse", ...response, beat: beatNumber });
     assert.deepEqual(confirmed.reads, [{ id: 7, index: 2 }]);
-    // Two promised, 1000 ms from the sending on; the drift is 100.
+    // The peers promised 1000 ms from the send time. With 100 ms of clock drift, the lease lasts 900 ms.
     harness.now += 899;
     assert.deepEqual(harness.step({ type: "read", id: 8 }).reads, [{ id: 8, index: 2 }]);
     harness.now += 2;
     assert.deepEqual(harness.step({ type: "read", id: 9 }).reads, []);
   });
 
-  it("helps nobody else while a lease may rest on it, not even after a restart", () => {
+  it("after a restart, rejects a prepare until its lease promise expires, unless it is a leadership transfer", () => {
     const harness = new PaxosHarness({ options: { leaseReads: true }, state: { promiseMs: 1000 } });
     assert.equal(ofType(harness.prepare(2n, 9, 2).sent, "nack").length, 1);
     assert.equal(ofType(harness.prepare(2n, 9, 2, true).sent, "promise").length, 1);
@@ -157,7 +157,7 @@ describe("a Paxos engine", () => {
     assert.equal(ofType(harness.prepare(3n, 10, 2).sent, "promise").length, 1);
   });
 
-  it("tells a successor to stand when it holds everything", () => {
+  it("sends timeoutNow once the transferee has caught up, and the transferee starts phase 1", () => {
     const harness = new PaxosHarness();
     harness.settle();
     harness.propose();
@@ -179,7 +179,7 @@ describe("a Paxos engine", () => {
     );
   });
 
-  it("resigns when its disk hangs", () => {
+  it("steps down when its disk stalls", () => {
     const harness = new PaxosHarness();
     harness.settle();
     harness.propose();
@@ -191,7 +191,7 @@ describe("a Paxos engine", () => {
     assert.deepEqual([harness.engine.status.role, harness.engine.status.diskStalled], ["follower", true]);
   });
 
-  it("does not lead on promises that contradict each other", () => {
+  it("does not become leader if the promises contradict each other", () => {
     const harness = new PaxosHarness({ slots: [[2, 2]], state: { round: 3 } });
     harness.campaign();
     harness.sync();
@@ -200,8 +200,8 @@ describe("a Paxos engine", () => {
     assert.match(notices.map(({ message }) => message).join(), /slot 2 has two values of round 2/);
   });
 
-  it("does not decide what cannot have been decided, whoever reports it", () => {
-    // Slot 1 is of epoch 1: behind it nothing of epoch 0 was ever chosen.
+  it("rejects reported decided values whose epochs decrease", () => {
+    // Slot 1 has epoch 1, so no later slot can have a chosen value of epoch 0.
     const harness = new PaxosHarness({ state: { round: 3 } });
     harness.campaign();
     const { notices } = harness.promise(2n, { decided: 2, slots: [reported(command(0, 2), 0)] });
@@ -209,7 +209,7 @@ describe("a Paxos engine", () => {
     assert.equal(harness.engine.status.commit, 1);
   });
 
-  it("survives whatever peers say", () => {
+  it("does not throw on arbitrary well-formed messages", () => {
     const slot = fc.integer({ min: 1, max: 7 });
     const number = fc.nat({ max: 6 });
     const entries = fc.array(number, { maxLength: 4 }).chain((epochs) =>
@@ -294,7 +294,7 @@ describe("a Paxos engine", () => {
 describe("invariants", () => {
   const options = { ...defaultEngine, id: 1n, seed: 1 };
 
-  it("stop a member that finds itself in a state that cannot be", () => {
+  it("throw on an invalid state", () => {
     const broken: [RegExp, (s: PaxosState) => void][] = [
       [/commit is beyond the last entry/, (s) => (s.commit = 9)],
       [/the applied index exceeds the emitted index/, (s) => (s.applied = 9)],
@@ -312,7 +312,7 @@ describe("invariants", () => {
     }
   });
 
-  it("stop a member that goes back", () => {
+  it("throw if the promised proposer changes within a round or the epoch decreases", () => {
     const s = new PaxosState(options, { ...emptyStart, ...genesis(createMembership([1n, 2n]), new Uint8Array(0)) }, 0);
     const before = new PreviousState();
     s.epoch = 5;

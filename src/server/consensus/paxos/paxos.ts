@@ -11,15 +11,15 @@
  *     heartbeat.ts        heartbeat rounds and retransmission
  *     sending.ts          the leader's messages, paced by progress.ts
  *     role.ts             following a leader, stepping down
- *     after-step.ts     follow-up work after each step
+ *     after-step.ts       follow-up work after each step
  *     dispatch.ts         routes incoming messages
  *
- * Where it departs from Paxos as it is taught (reasons and proofs in docs/internals/paxos.md):
- * - a round is promised to one proposer, so that it has one leader at most and its number names the ballot;
- * - slots are accepted in any order, but an acceptance is acknowledged, and counts, when there is no gap before it: a
- *   storage may drop what lies behind a snapshot that its log does not lead to, and must then drop nothing that counted;
- * - a value keeps the epoch it was first proposed in; epochs never fall along what is decided, because the owner relies
- *   on it, and values that would make them fall are known not to have been chosen.
+ * Differences from textbook Paxos (reasons and proofs are in docs/internals/paxos.md):
+ * - A round is promised to a single proposer, so it has at most one leader and the round number identifies the ballot.
+ * - Slots are accepted in any order, but acknowledged and counted only once no gap precedes them. Storage may discard
+ *   the entries after a snapshot that the log does not connect to, and must not lose any that counted towards a quorum.
+ * - A value keeps the epoch in which it was first proposed. Epochs never decrease along the decided slots, because the
+ *   replica relies on that. Values that would make them decrease cannot have been chosen.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -73,9 +73,9 @@ const protocol: Protocol<PaxosState, Leadership, PreviousState> = {
 
 export class Paxos extends BaseEngine<PaxosState, Leadership, PreviousState> {
   /**
-   * @param start what the storage recovered.
-   * @param now as in `step`.
-   * @throws QuorateError `CONFIG` for options that cannot work, `CORRUPT` for a start that no Paxos engine wrote.
+   * @param start the state recovered from storage.
+   * @param now the current time, as in `step`.
+   * @throws QuorateError `CONFIG` for invalid options, `CORRUPT` if `start` was not written by a Paxos engine.
    */
   constructor(options: EngineOptions, start: EngineStart, now: number) {
     checkPaxosOptions(options);
@@ -87,7 +87,10 @@ export class Paxos extends BaseEngine<PaxosState, Leadership, PreviousState> {
   }
 }
 
-/** When a notice or an early election is due; one that waits for a running candidacy has no time of its own. */
+/**
+ * Returns when a leader's deferred messages or an early election are due, or null if neither is. A candidate schedules
+ * no wake-up for an early election.
+ */
 function wakeTime(s: PaxosState): number | null {
   if (s.lead !== null) return s.lead.noticeAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
@@ -124,7 +127,7 @@ function onDurable(s: PaxosState): void {
 function onLinkLost(s: PaxosState, peer: MemberId): void {
   const p = s.lead?.progress.get(peer);
   if (p !== undefined) {
-    // What was on its way is lost. The next heartbeat that is answered tells where it is.
+    // Messages in flight are lost. The next heartbeat response reports the peer's position.
     if (p.state === "replicate") p.becomeProbe();
   } else if (peer === s.leader && peer !== s.id) {
     onLeaderLinkLost(s);
@@ -141,12 +144,13 @@ function onLinkUp(s: PaxosState, peer: MemberId): void {
     s.leaderLinkLost = false;
     s.earlyElectionAt = null;
   } else if (s.leader === 0n && isVoter(s.membership, peer)) {
-    // A group that starts need not wait for a timeout; a heartbeat of a leader that exists comes first.
+    // A starting cluster need not wait for the election timeout. The delay lets an existing leader's heartbeat arrive
+    // first.
     scheduleEarlyElection(s, s.options.heartbeatIntervalMs);
   }
 }
 
-/** What a leader has to say at the end of a turn. */
+/** Sends the leader's pending messages at the end of an event-loop iteration. */
 function sendAsLeader(s: PaxosState, lead: Leadership): void {
   if (readsNeedRound(s, lead)) startHeartbeatRound(s, lead, false);
   sendPaced(s, lead, sender);

@@ -1,13 +1,13 @@
 /**
- * What a leader knows of one peer, and how much it may send it.
+ * The leader's replication state and flow control for one peer.
  *
- *                  says what it holds             too far behind
+ *                 reports its position            too far behind
  *        probe ------------------------> replicate     any ------> snapshot
  *          ^                                |                          |
  *          +---------- link lost, restarted-+-- snapshot sent, failed -+
  *
- * probe: nothing is sent until an answer to a heartbeat says where the peer is. replicate: a pipeline of messages,
- * bounded in number and bytes. snapshot: nothing, a snapshot is on its way.
+ * In `probe`, the leader sends no values until a response reports the peer's position. In `replicate`, it pipelines
+ * messages, limited in number and bytes. In `snapshot`, it sends no values while a snapshot is in flight.
  */
 
 import { InvariantViolation } from "../../../errors.ts";
@@ -15,20 +15,20 @@ import { BaseProgress } from "../common/progress.ts";
 
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
-/** Slots on their way when a heartbeat left: an answer that does not have them shows that they got lost. */
+/** Records which slots were in flight when a heartbeat was sent. If the response lacks them, they were lost. */
 export interface LossCheck {
   readonly beat: number;
-  /** `next` at that time. */
+  /** The value of `Progress.next` when the heartbeat was sent. */
   readonly next: number;
 }
 
 export class Progress extends BaseProgress {
   state: ProgressState = "probe";
-  /** What the peer said last that it holds, durable or not. */
+  /** The last `held` slot that the peer reported in a heartbeat response. It may not be durable. */
   heldHint = 0;
   lossCheck: LossCheck | null = null;
 
-  /** A message with values up to slot `lastIndex` went out. */
+  /** Records that a message with values up to slot `lastIndex` was sent. */
   sent(lastIndex: number, bytes: number): void {
     if (this.state !== "replicate") {
       throw new InvariantViolation(`values were sent to ${this.id.toString(16)} in state ${this.state}`);
@@ -36,14 +36,14 @@ export class Progress extends BaseProgress {
     this.addInflight({ lastIndex, bytes });
   }
 
-  /** Nothing is known of what it got: the next answer to a heartbeat tells. */
+  /** Pauses replication until the next response reports the peer's position. */
   becomeProbe(): void {
     this.state = "probe";
     this.next = this.match + 1;
     this.#reset();
   }
 
-  /** It holds everything up to `held`: goes on behind. */
+  /** Resumes replication after slot `held`, up to which the peer has every slot. */
   becomeReplicate(held: number): void {
     this.state = "replicate";
     this.next = Math.max(held, this.match) + 1;

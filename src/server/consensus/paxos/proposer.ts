@@ -1,11 +1,13 @@
 /**
- * Phase 1, on both sides: one prepare for all open slots, promises with what was accepted there, and the choice.
+ * Phase 1, for both proposer and acceptor. A single prepare covers all undecided slots, the promises report the values
+ * accepted there, and the proposer selects the values to propose.
  *
- * A proposer never uses a round that is not on its disk as its own promise, so that no restart uses it again. It counts
- * each acceptor's promise when all parts of one reply are there, its own when it is durable. Before it chooses, it learns
- * what any of them knows to be decided; if that changes who takes part, it begins again, because the promises it has may
- * be older than the change. It needs a quorum of the members in force, and, where it finds a change of membership that
- * may have been chosen, of the members that this brings as well: only then is it the one leader of its round.
+ * A proposer persists its own promise before using a round, so that it cannot reuse the round after a restart. It
+ * counts an acceptor's promise once all parts of one reply have arrived, and its own once it is durable. Before
+ * selecting values, it learns every decision that the acceptors report. If that changes the membership, it restarts the
+ * election, because its promises may predate the change. It needs a quorum of the current membership and, if it finds a
+ * membership change that may have been chosen, a quorum of the new membership too. This guarantees one leader per
+ * round.
  */
 import type { MemberId } from "../../../environment.ts";
 import { assert, InvariantViolation } from "../../../errors.ts";
@@ -26,7 +28,7 @@ import type { PaxosState } from "./state.ts";
 
 // The proposer's side.
 
-/** Prepares the next round. `transfer`: at the wish of the leader itself. */
+/** Starts phase 1 for the next round. `transfer` is true if the leader requested the election. */
 export function startElection(s: PaxosState, transfer: boolean): void {
   enterRound(s, s.round + 1, s.id);
   s.role = "candidate";
@@ -49,7 +51,7 @@ function sendPrepare(s: PaxosState, candidacy: Candidacy, ids: Iterable<MemberId
   }
 }
 
-/** Once a heartbeat interval: a prepare, or a part of a promise, may have got lost. */
+/** Resends the prepare once per heartbeat interval, in case it or a part of a promise was lost. */
 export function repeatPrepare(s: PaxosState, candidacy: Candidacy): void {
   if (s.now < candidacy.resendAt) return;
   candidacy.resendAt = s.now + s.options.heartbeatIntervalMs;
@@ -62,7 +64,7 @@ export function repeatPrepare(s: PaxosState, candidacy: Candidacy): void {
   );
 }
 
-/** A candidate's own promise counts from when it is durable. */
+/** Rechecks the quorum after a write, because a candidate's own promise counts only once it is durable. */
 export function onPromiseDurable(s: PaxosState): void {
   const { candidacy } = s;
   if (candidacy !== null && s.writes.durable >= candidacy.write) checkPhase1(s, candidacy);
@@ -87,7 +89,7 @@ export function onPromise(s: PaxosState, from: MemberId, envelope: Envelope, m: 
   return true;
 }
 
-/** What the acceptor knows to be decided is so here. False: it contradicts what is. */
+/** Adopts the decisions that an acceptor reported. Returns false if they contradict the local state. */
 function learn(s: PaxosState, from: MemberId, { first, decided, slots }: PromiseReport): boolean {
   if (decided <= s.decided) return true;
   const entries: Entry[] = [];
@@ -117,7 +119,7 @@ export function onNack(s: PaxosState, from: MemberId, requestedRound: number): b
   return true;
 }
 
-/** Looks whether phase 1 is done, or cannot be done any more. */
+/** Becomes leader if phase 1 has succeeded, or follower if it can no longer succeed. */
 function checkPhase1(s: PaxosState, candidacy: Candidacy): void {
   const { membership } = s;
   if (!continueOrStepDown(s, candidacy, membership) || !hasPromiseQuorum(s, candidacy, membership)) return;
@@ -149,7 +151,7 @@ function checkPhase1(s: PaxosState, candidacy: Candidacy): void {
   becomeLeader(s, values, candidacy.reports);
 }
 
-/** Null: what was reported cannot be, and this member steps back. */
+/** Selects the values to propose. If the promises contradict each other, becomes a follower and returns null. */
 function selectValues(s: PaxosState, candidacy: Candidacy): Entry[] | null {
   try {
     return choose(s.decided + 1, s.log.epochAt(s.decided) ?? 0, reportsOf(s, candidacy));
@@ -169,13 +171,14 @@ function hasPromiseQuorum(s: PaxosState, candidacy: Candidacy, membership: Membe
   return hasPhase1(membership, s.phase2, (id) => hasPromised(s, candidacy, id));
 }
 
+/** Returns true if a phase 1 quorum is still possible. Otherwise becomes a follower and returns false. */
 function continueOrStepDown(s: PaxosState, { refused }: Candidacy, membership: Membership): boolean {
   if (phase1Possible(membership, s.phase2, (id) => refused.has(id))) return true;
   becomeFollower(s, s.round, 0n, `refused by ${[...refused].map(formatId).join(", ")}`);
   return false;
 }
 
-/** What everybody holds in the slots that are open here, this member included. */
+/** Returns the values that this member and each promising acceptor hold in the slots that are undecided locally. */
 function reportsOf(s: PaxosState, candidacy: Candidacy): Report[] {
   const first = s.decided + 1;
   const reports: Report[] = [openSlots(s, first)];
@@ -189,20 +192,24 @@ function reportsOf(s: PaxosState, candidacy: Candidacy): Report[] {
 
 // The acceptor's side.
 
-/** A promise that was told so often in vain does not get through: it is more than the link holds, say. */
+/**
+ * Maximum number of times that an acceptor sends its promise in one round. A promise that keeps getting lost probably
+ * cannot be delivered, for example because it exceeds the link's buffer.
+ */
 const maxReplies = 3;
 
 export function onPrepare(s: PaxosState, from: MemberId, envelope: Envelope, m: Prepare): void {
   const { round } = envelope;
   if (round < s.round || (!m.transfer && isBoundToLeader(s, from))) return sendNack(s, from, round);
   if (round > s.round) becomeFollower(s, round, 0n, `${formatId(from)} prepares round ${round}`);
-  // A question from before it led: whose values were accepted in this round has its promises.
+  // Ignore a delayed prepare. This member has accepted the proposer's values in this round, so phase 1 is already
+  // complete.
   if (s.proposer === from && s.ballots.runs.some((run) => run.round === round)) return;
   const isFree = s.proposer === from || s.proposer === 0n;
-  // Slots that it asks about are forgotten here: a snapshot must bring it forward first.
+  // If the requested slots were compacted here, the proposer must first catch up from a snapshot.
   const hasRequestedSlots = m.first > s.log.base.index;
   if (!isFree || s.leader !== 0n || s.untrusted || !hasRequestedSlots) return sendNack(s, from, round);
-  // And with each answer this member would wait anew before it stands itself.
+  // Each reply resets the election timer, so unlimited replies would keep this member from ever campaigning.
   if (s.replies >= maxReplies) return sendNack(s, from, round);
   if (s.proposer === 0n) {
     s.proposer = from;
@@ -215,12 +222,17 @@ export function onPrepare(s: PaxosState, from: MemberId, envelope: Envelope, m: 
   sendPromise(s, from, m.first);
 }
 
-/** A nack carries the round that was promised instead: the proposer has to go above it, or step back. */
+/**
+ * Rejects a prepare. The envelope carries this member's round, so the proposer can choose a higher one or step down.
+ */
 function sendNack(s: PaxosState, to: MemberId, requestedRound: number): void {
   s.send(to, { type: "nack", requestedRound }, s.barrier);
 }
 
-/** In parts that fit into messages. Each leaves when everything it speaks of is durable. */
+/**
+ * Sends a promise, split into parts that each fit in a message. The parts are held until the state that they report is
+ * durable.
+ */
 function sendPromise(s: PaxosState, to: MemberId, first: number): void {
   const parts: ReportedSlot[][] = [[]];
   let bytes = 0;

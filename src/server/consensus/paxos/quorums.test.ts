@@ -4,7 +4,7 @@ import { createMembership } from "../membership.ts";
 import { hasPhase1, hasPhase2, phase1Possible, phase1Size, phase2Reached, phase2Size } from "./quorums.ts";
 
 describe("quorums", () => {
-  it("of the two phases always meet, and those of phase 1 each other", () => {
+  it("a phase 1 quorum intersects every phase 2 quorum and every other phase 1 quorum", () => {
     for (let voters = 1; voters <= 9; voters++) {
       for (let configured = 0; configured <= 10; configured++) {
         const [phase1, phase2] = [phase1Size(voters, configured), phase2Size(voters, configured)];
@@ -17,11 +17,11 @@ describe("quorums", () => {
     assert.deepEqual([phase1Size(5, 0), phase2Size(5, 0)], [3, 3]);
     assert.deepEqual([phase1Size(5, 2), phase2Size(5, 2)], [4, 2]);
     assert.deepEqual([phase1Size(3, 1), phase2Size(3, 1)], [3, 1]);
-    // More than a majority for phase 2 makes elections no easier than a majority.
+    // The phase 1 quorum is at least a majority, even if the phase 2 quorum is larger than a majority.
     assert.deepEqual([phase1Size(5, 5), phase2Size(5, 5)], [3, 5]);
   });
 
-  it("count who agrees", () => {
+  it("quorum checks count only voters and use the configured phase 2 size", () => {
     const five = createMembership([1n, 2n, 3n, 4n, 5n], [6n]);
     const among =
       (...ids: bigint[]) =>

@@ -2,20 +2,23 @@
  * The two quorums of Paxos, for N voters:
  *
  *     phase 1 (promises)     at least a majority, and N - |phase 2| + 1
- *     phase 2 (acceptances)  a majority, or as many as `EngineOptions.flexibleQuorum` says
+ *     phase 2 (acceptances)  a majority, or the size set in `EngineOptions.flexibleQuorum`
  *
- * |phase 1| + |phase 2| > N: whoever is to lead hears of everything that may have been chosen (flexible Paxos, Howard,
- * Malkhi and Spiegelman 2016). 2 |phase 1| > N: two that stand in the same round share a member, which promises to one
- * of them, so a round has one leader. Whatever a leader asks in order to learn that there is no later one (read rounds,
- * leases, whether it is heard) needs a phase 2 quorum: it shares a member with every phase 1 quorum.
+ * Because |phase 1| + |phase 2| > N, a new leader learns every value that may have been chosen (Flexible Paxos, Howard,
+ * Malkhi and Spiegelman 2016). Because 2 |phase 1| > N, the quorums of two candidates in the same round share a member,
+ * which promises to only one of them, so a round has at most one leader. A leader confirms that it has not been
+ * superseded (read index, leases, quorum check) with a phase 2 quorum, which intersects every phase 1 quorum.
  *
- * Memberships here are never joint: in Paxos a change takes effect behind its slot, at once.
+ * Paxos memberships are never joint: a change takes effect in one step, from the slot after it.
  */
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
 import { type Membership, majority } from "../membership.ts";
 
-/** How many acceptances choose a value; 0: a majority. Saved with the first state, equal in a whole group. */
+/**
+ * The number of acceptances that choose a value, or 0 for a majority. It is persisted at first start and must be the
+ * same on every member.
+ */
 export type Phase2Size = number;
 
 export function phase2Size(voters: number, configured: Phase2Size): number {
@@ -46,7 +49,7 @@ export function hasPhase2(membership: Membership, configured: Phase2Size, agrees
   return count(membership, agrees) >= phase2Size(membership.voters.length, configured);
 }
 
-/** Whether a phase 1 quorum can still come about, `refused` telling who has said no. */
+/** Returns true if a phase 1 quorum is still possible without the members for which `refused` returns true. */
 export function phase1Possible(
   membership: Membership,
   configured: Phase2Size,
@@ -56,8 +59,8 @@ export function phase1Possible(
 }
 
 /**
- * The highest number that a phase 2 quorum has reached, if each voter has reached `reached(id)`. Counted anew on each
- * call, as in membership.ts. Nobody as voters gives 0.
+ * Returns the highest value that a phase 2 quorum has reached, given each voter's `reached(id)`, or 0 if there are no
+ * voters. Recomputed on every call, as in membership.ts.
  */
 export function phase2Reached(
   membership: Membership,

@@ -1,13 +1,15 @@
 /**
- * Changing who takes part.
+ * Membership changes.
  *
- * A change in slot i governs the slots behind i, from when it is decided: slot i itself is decided by the old members, and
- * the leader proposes nothing behind it before. So there is never a doubt who decides a slot, and one step may replace
- * everybody; no joint membership is needed. The first value behind a change is a no-op: once the new members have decided
- * it, a quorum of them knows for ever (decided.ts) that the change is decided, and the old ones may go.
+ * A change in slot i applies to the slots after i, once it is decided. The old members decide slot i, and the leader
+ * proposes nothing after it until then. The acceptors of each slot are therefore unambiguous, and one change can
+ * replace every member without a joint membership. The first value after a change is a no-op. Once the new members have
+ * decided it, a quorum of them has durably recorded that the change is decided (decided.ts), and the old members can
+ * shut down.
  *
- * A change in one round needs no phase 1 with the new members, because nobody else can have proposed behind it in a lower
- * round; a new leader that finds one that may have been chosen does (proposer.ts, proof in docs/internals/paxos.md).
+ * The leader that proposes a change needs no phase 1 with the new members, because no other proposer can have used the
+ * later slots in a lower round. A new leader that finds a change that may have been chosen does need one (proposer.ts;
+ * the proof is in docs/internals/paxos.md).
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -30,7 +32,7 @@ function addPeer(s: PaxosState, lead: Leadership, id: MemberId): void {
   lead.progress.set(id, newProgress(s, id));
 }
 
-/** Lets go of removed peers that know it, or that were silent for long. */
+/** Stops replicating to removed peers once they have been notified of their removal or their deadline has passed. */
 export function dropRemovedPeers(s: PaxosState, lead: Leadership): void {
   for (const [id, { departing, match, sentCommit }] of lead.progress) {
     if (departing === null || s.decided <= departing.index) continue;

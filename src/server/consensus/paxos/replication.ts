@@ -1,8 +1,8 @@
 /**
- * Phase 2: getting the leader's values accepted, and counting who has.
+ * Phase 2: replicating the leader's values and counting acceptances.
  *
- * A leader's own disk works while the messages are on their way; it counts itself only as far as its own acceptance is
- * durable. Messages are made once a turn, so that what arrived together travels together.
+ * The leader writes to its own disk in parallel with sending, and counts its own acceptance only as far as it is
+ * durable. Messages are built once per event-loop iteration, so proposals that arrive together are sent together.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -27,7 +27,7 @@ export function onAccepted(
 ): boolean {
   const { lead } = s;
   const p = lead?.progress.get(from);
-  // Nobody can hold more of this leader's values than there are.
+  // A peer cannot hold more of this leader's values than the leader has.
   if (lead === null || p === undefined || held > s.log.lastIndex) return false;
   if (!acceptResponse(s, lead, p, incarnation, session, untrusted)) return true;
   const advanced = p.acknowledged(held);
@@ -44,8 +44,9 @@ export function onAccepted(
 }
 
 /**
- * Decides what a quorum holds durably in this round, up to the next change of membership: behind it others count. Values
- * of earlier rounds need no value of this one behind them, because they were proposed again in this round.
+ * Decides the slots that a quorum has durably accepted in this round. Stops at a pending membership change, because
+ * later slots have different acceptors. Unlike in Raft, values from earlier rounds need not be followed by a value of
+ * this round, because they were proposed again in this round.
  */
 export function maybeDecide(s: PaxosState, lead: Leadership): void {
   const reached = phase2Reached(s.membership, s.phase2, (id) => {
@@ -70,7 +71,9 @@ export function onAccept(s: PaxosState, from: MemberId, round: number, m: Accept
   return true;
 }
 
-/** One acknowledgement a turn is enough. It leaves once everything it speaks of is durable. */
+/**
+ * Sends at most one acknowledgement per event-loop iteration. It is held until the state that it reports is durable.
+ */
 export function sendAcknowledgement(s: PaxosState): void {
   const { ack } = s;
   if (ack === null) return;

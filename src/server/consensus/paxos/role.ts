@@ -1,6 +1,4 @@
-/**
- * Following: how a member takes up another's leadership, or gives up its own.
- */
+/** Transitions to the follower role: following another leader and stepping down. */
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
@@ -10,8 +8,9 @@ import { isVoter } from "../membership.ts";
 import type { PaxosState } from "./state.ts";
 
 /**
- * A new round, promised to `proposer` or (0n) to nobody yet. Saved before anything is said in it. Within one round the
- * promise is never taken back: a candidate that steps back keeps its own.
+ * Enters a higher round, promised to `proposer` (0n if it is not promised yet). The round is persisted before any
+ * message that depends on it is sent. A promise is never withdrawn within a round, so a candidate that steps down keeps
+ * its promise to itself.
  */
 export function enterRound(s: PaxosState, round: number, proposer: MemberId): void {
   if (round <= s.round) throw new InvariantViolation(`round ${round} does not follow ${s.round}`);
@@ -23,8 +22,8 @@ export function enterRound(s: PaxosState, round: number, proposer: MemberId): vo
 }
 
 /**
- * Follows `leader` (0n: whoever will be found) in this or a later round. Whoever leads a later round has its promise by
- * that: an acceptance is a promise, too.
+ * Follows `leader` (0n if unknown) in the current or a higher round. A higher round is recorded as promised to its
+ * leader, because accepting a value implies a promise.
  */
 export function becomeFollower(s: PaxosState, round: number, leader: MemberId, reason: string): void {
   if (round > s.round) enterRound(s, round, leader);
@@ -60,8 +59,8 @@ export function setLeader(s: PaxosState, leader: MemberId): void {
 }
 
 /**
- * Draws the time after which a silent leader is given up. Among members of different priority the most preferred ones
- * draw from the first half of the span and the others from the second.
+ * Picks a new randomized election timeout. If priorities differ, the voters with the highest priority pick from the
+ * first half of the range and the others from the second.
  */
 export function resetElectionTimeout(s: PaxosState): void {
   const minTimeoutMs = s.options.electionTimeoutMs;
@@ -70,13 +69,13 @@ export function resetElectionTimeout(s: PaxosState): void {
   const { above, below } = rankByPriority(s);
   if (above > 0) low = 1.5 * minTimeoutMs;
   else if (below > 0) high = 1.5 * minTimeoutMs;
-  // Who does not vote may be needed (eligibility.ts), but only where no voter can stand.
+  // A non-voter may have to campaign (eligibility.ts), but it times out after all voters.
   if (!isVoter(s.membership, s.id)) [low, high] = [2 * minTimeoutMs, 3 * minTimeoutMs];
   s.electionTimeoutMs = s.random.between(low, high);
   s.electionDeadline = s.now + s.electionTimeoutMs;
 }
 
-/** How many other voters announced a higher and a lower priority than this member's own. */
+/** Counts the other voters that announced a higher or a lower priority than this member's. */
 function rankByPriority(s: PaxosState): { readonly above: number; readonly below: number } {
   let above = 0;
   let below = 0;
@@ -90,7 +89,8 @@ function rankByPriority(s: PaxosState): { readonly above: number; readonly below
 }
 
 /**
- * A message that only the leader of `round` sends: follow it. False: it cannot be, this round has another leader.
+ * Handles a message that only the leader of `round` sends, and follows the sender. Returns false if the round already
+ * has a different leader.
  */
 export function onLeaderMessage(s: PaxosState, from: MemberId, round: number): boolean {
   const wasLost = s.leaderLinkLost && round === s.round;
@@ -106,14 +106,15 @@ export function onLeaderMessage(s: PaxosState, from: MemberId, round: number): b
   } else {
     setLeader(s, from);
   }
-  // Who entered the round by hearsay has promised it to nobody: now it is taken.
+  // A member that learned of this round indirectly has not promised it yet. Record the promise to the leader.
   if (s.proposer === 0n) {
     s.proposer = from;
     s.saveState();
   }
   s.leaderContact = s.now;
   s.leaderLinkLost = false;
-  // A dead leader's last words may come behind the news of its end: it must be heard once more.
+  // A crashed leader's last message may arrive after the link loss is reported, so only a second message cancels the
+  // early election.
   s.earlyElectionAt = wasLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
   s.earlyAttempts = 0;
   s.electionDeadline = s.now + s.electionTimeoutMs;

@@ -1,6 +1,6 @@
 /**
- * Named cases: failures of other systems, and the corners of this one's rules (docs/internals/paxos.md). Where a number is
- * named it is that of the collection in ../scenarios/README.md.
+ * Regression tests for bugs found in other systems, and edge cases of this implementation (docs/internals/paxos.md).
+ * Numbers in titles refer to the scenarios in ../scenarios/README.md.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -28,13 +28,13 @@ const text = (c: Cluster, id: MemberId, index: number): string => {
   return entry?.kind === EntryKind.command ? new TextDecoder().decode(entry.data) : "";
 };
 
-describe("54 phase 1", () => {
-  it("a restart never uses a round again", () => {
+describe("phase 1 (scenario 54)", () => {
+  it("a member never reuses a round after a restart", () => {
     const harness = new PaxosHarness();
     const prepares = ofType(harness.campaign().sent, "prepare");
     const { epoch } = harness.engine.status;
     assert.equal(prepares.length, 2);
-    // Not said before it is on disk.
+    // Prepares are held until the round is durable.
     assert.ok(prepares.every(({ after }) => after > 0));
     const state = { round: epoch, proposer: 1n };
     const restarted = new PaxosHarness({ state });
@@ -42,7 +42,7 @@ describe("54 phase 1", () => {
     assert.equal(restarted.engine.status.epoch, epoch + 1);
   });
 
-  it("its own promise counts when it is durable, and a repeated one once", () => {
+  it("a candidate counts its own promise only once it is durable, and a duplicate promise only once", () => {
     const harness = new PaxosHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
     harness.campaign([2n, 3n]);
     harness.promise(2n);
@@ -53,7 +53,7 @@ describe("54 phase 1", () => {
     assert.equal(harness.engine.status.role, "leader");
   });
 
-  it("a promise in parts counts when all are there: one that got lost is asked for again", () => {
+  it("a multi-part promise counts once all parts arrive, and the prepare is resent if a part is lost", () => {
     const harness = new PaxosHarness();
     harness.campaign();
     harness.sync();
@@ -68,7 +68,7 @@ describe("54 phase 1", () => {
       from,
       slots: [reported(command(1, from), 1)],
     });
-    // In any order; what belongs to another reply does not complete it.
+    // Parts may arrive in any order, but parts of different replies are not combined.
     harness.receive(2n, part(1, 1, 3));
     harness.receive(2n, part(2, 0, 2));
     assert.equal(harness.engine.status.role, "candidate");
@@ -84,7 +84,7 @@ describe("54 phase 1", () => {
     assert.deepEqual(harness.slots, ["1/2", "1/3", "=2/4"]);
   });
 
-  it("parts of a promise that get lost on the way hold nobody up for long", () => {
+  it("elects a leader that recovers all values when promise parts are lost", () => {
     const c = cluster({ engine: { maxMessageBytes: 64 } });
     const old = c.elect();
     c.network.filter = (_from, _to, { type }) => type !== "accepted";
@@ -99,7 +99,7 @@ describe("54 phase 1", () => {
     assert.equal(text(c, leader, c.committed - 1), "value number 5 of six");
   });
 
-  it("who is told more than gets through gives up, and another leads", () => {
+  it("a lagging candidate whose promises exceed the link's capacity gives up, and another member is elected", () => {
     const c = cluster();
     const old = c.elect();
     const [lagging = 0n] = [...c.members.keys()].filter((id) => id !== old);
@@ -110,7 +110,8 @@ describe("54 phase 1", () => {
     }
     c.crash(old);
     c.start(lagging);
-    // At first the other one does not hear that it may stand; and no link takes more than so much at a time.
+    // For the first 10 s, drop the lagging member's pre-vote responses, so that the other member cannot win. Each link
+    // carries at most 32 KiB per burst.
     const dropUntil = c.time + 10_000;
     const queue = { link: "", at: 0, bytes: 0 };
     c.network.filter = (from, to, { type }, { length }) => {
@@ -124,7 +125,7 @@ describe("54 phase 1", () => {
     assert.notEqual(c.elect(20_000), lagging);
   });
 
-  it("who lags leads in the end where only it is heard by enough", () => {
+  it("a lagging member is eventually elected if it is the only one that can reach a quorum", () => {
     const c = cluster({ voters: [1n, 2n, 3n, 4n, 5n] });
     const old = c.elect();
     const [lagging = 0n, left = 0n, right = 0n, dead = 0n] = [...c.members.keys()].filter((id) => id !== old);
@@ -136,15 +137,16 @@ describe("54 phase 1", () => {
     c.crash(old);
     c.crash(dead);
     c.cutBetween(left, right);
-    // One of them is asked less often than the other.
+    // Drop the first pre-vote to `right`, so that the two voters' rejection counts differ.
     let surveys = 0;
     c.network.filter = (from, to, { type }) => type !== "survey" || from !== lagging || to !== right || ++surveys > 1;
     c.start(lagging);
     assert.equal(c.elect(30_000), lagging);
   });
 
-  it("reports are merged by slot, wherever each begins", () => {
-    // OCons#21: member 2 has decided up to 3, so what it reports of slot 4 is the fourth slot, not the third.
+  it("merges promises by slot number, regardless of where their undecided slots start", () => {
+    // OCons#21: member 2 has decided up to slot 3, so its first undecided value belongs in slot 4, not in an earlier
+    // slot.
     const harness = new PaxosHarness({ slots: [[1, 1]] });
     harness.campaign();
     harness.sync();
@@ -160,7 +162,7 @@ describe("54 phase 1", () => {
     );
   });
 
-  it("the value of the highest round is chosen, in gaps there are no-ops", () => {
+  it("selects the value of the highest round, and fills gaps with no-ops", () => {
     const harness = new PaxosHarness({ slots: [[2, 2], null, [3, 3]], state: { round: 4 } });
     harness.campaign();
     harness.sync();
@@ -169,28 +171,28 @@ describe("54 phase 1", () => {
     assert.equal(new TextDecoder().decode(harness.engine.entryAt(2)?.data), "newer");
   });
 
-  it("a wiped or damaged acceptor promises nothing (palantir/atlasdb#1508)", () => {
+  it("an untrusted acceptor (wiped or damaged) neither promises nor campaigns (palantir/atlasdb#1508)", () => {
     const harness = new PaxosHarness({ start: { untrusted: true } });
     assert.equal(ofType(harness.prepare(2n, 9, 2).sent, "nack").length, 1);
     for (let i = 0; i < 200; i++) harness.tick(25);
     assert.equal(harness.engine.status.role, "follower");
   });
 
-  // Simulator, seed 200596: a damaged log ended before the write that replaced a hole, and the state was newer.
-  it("a log that lost its last writes is not believed to hold what was decided", () => {
+  // Simulator seed 200596: a damaged log ended before the write that filled a hole, while the hard state was newer.
+  it("ignores the saved decided index if the log lost its last writes", () => {
     const harness = new PaxosHarness({
       slots: [[1, 1], null, [1, 1]],
       state: { decided: 4 },
       start: { untrusted: true },
     });
     assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
-    // The leader's word for these slots is.
+    // The leader's values and decided index are trusted instead.
     harness.accept(2n, 2, [change(1, 1, createMembership([1n, 2n, 3n])), command(1, 2), command(2, 3)], 3);
     assert.deepEqual(harness.slots.slice(0, 2), ["1/2", "2/3"]);
     assert.equal(harness.engine.status.commit, 3);
   });
 
-  it("who asks for what is forgotten here has to be brought forward first", () => {
+  it("rejects a prepare for slots that it has compacted", () => {
     const membership = createMembership([1n, 2n, 3n]);
     const snapshot = { index: 9, epoch: 1, membership };
     const harness = new PaxosHarness({ start: { snapshot, entries: [] } });
@@ -200,7 +202,7 @@ describe("54 phase 1", () => {
 });
 
 describe("a learner", () => {
-  it("leaves it to voters to lead, also where all that it has is a snapshot", () => {
+  it("is not elected after a full restart, even if it has only a snapshot", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const c = cluster({ seed, learners: [4n], snapshotEvery: 5, keepEntries: 0 });
       const leader = c.elect();
@@ -222,11 +224,11 @@ describe("a learner", () => {
   });
 });
 
-describe("54 duels", () => {
-  it("end: who meets a higher round steps back for a random time", () => {
+describe("dueling proposers (scenario 54)", () => {
+  it("randomized backoff elects a leader within a few rounds", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const c = cluster({ seed, voters: [1n, 2n, 3n, 4n, 5n] });
-      // All time out together, again and again.
+      // Make all members schedule an early election at the same time.
       for (const id of c.members.keys()) {
         for (const peer of c.members.keys()) if (peer !== id) c.feed(id, { type: "linkUp", peer });
       }
@@ -235,7 +237,7 @@ describe("54 duels", () => {
     }
   });
 
-  it("a nack ends a candidacy and shows the round to go above", () => {
+  it("a nack with a higher round ends the candidacy, and the next attempt uses a round above it", () => {
     const harness = new PaxosHarness();
     harness.campaign();
     harness.sync();
@@ -245,7 +247,7 @@ describe("54 duels", () => {
     assert.equal(harness.engine.status.epoch, 10);
   });
 
-  it("refused in its own round, it goes on while a quorum may still promise", () => {
+  it("a candidate that is rejected in its own round continues while a quorum is still possible", () => {
     const harness = new PaxosHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
     harness.campaign([2n, 3n]);
     harness.sync();
@@ -257,7 +259,7 @@ describe("54 duels", () => {
     assert.equal(harness.engine.status.role, "follower");
   });
 
-  it("a member that comes back does not depose a working leader", () => {
+  it("a member that rejoins after a partition does not depose the leader", () => {
     const c = cluster();
     const leader = c.elect();
     const isolated = [...c.members.keys()].find((id) => id !== leader) as MemberId;
@@ -269,7 +271,7 @@ describe("54 duels", () => {
     assert.deepEqual([c.leader, c.engine(leader).status.epoch], [leader, epoch]);
   });
 
-  it("a link lost between two of them does not bring leaders down in turn", () => {
+  it("a broken link between the leader and one follower does not cause repeated elections", () => {
     const c = cluster();
     const leader = c.elect();
     const [a] = [...c.members.keys()].filter((id) => id !== leader) as [MemberId];
@@ -280,7 +282,7 @@ describe("54 duels", () => {
 });
 
 describe("slots", () => {
-  it("what got lost is sent again, alone, and nothing twice", () => {
+  it("retransmits only the lost slot, and only once", () => {
     const c = cluster({ voters: [1n, 2n, 3n] });
     const leader = c.elect();
     const [lossyPeer] = [...c.members.keys()].filter((id) => id !== leader) as [MemberId];
@@ -296,20 +298,20 @@ describe("slots", () => {
       put(c, leader, value);
       c.run(5);
     }
-    // The two of which the leader hears decide; the third has a hole.
+    // The leader and the other follower decide the slots. The follower that missed a message has a hole.
     assert.equal(c.engine(lossyPeer).entryAt(before + 1)?.kind, EntryKind.hole);
     assert.equal(c.engine(lossyPeer).status.commit, before);
     c.runUntil(() => c.agree([lossyPeer]), 500, "the hole is filled");
     assert.deepEqual(sent, [before + 1, before + 2, before + 3, before + 1]);
   });
 
-  it("a hole outlives a crash and is filled then", () => {
+  it("a hole survives a restart and is filled afterwards", () => {
     const harness = new PaxosHarness();
     const { write } = harness.accept(2n, 5, [command(5, 3)]);
     const entries = [harness.engine.entryAt(1), ...(write?.entries ?? [])].filter((entry) => entry !== null);
     const restarted = new PaxosHarness({ start: { state: write?.state as Uint8Array, entries } });
     assert.deepEqual([restarted.slots, restarted.engine.status.epoch], [["-", "5/3"], 5]);
-    // Nobody is told of a value there.
+    // The promise reports the hole with round 0, not as a value.
     const [promise] = ofType(restarted.prepare(3n, 6, 2).sent, "promise");
     assert.deepEqual(
       promise?.message.slots.map(({ entry, round }) => [entry.kind, round]),
@@ -319,12 +321,12 @@ describe("slots", () => {
       ],
     );
     const filled = restarted.accept(3n, 6, [noop(6, 2)], 3);
-    // Slot 3 was proposed in round 5, before slot 2 in round 6: it was not chosen.
+    // Slot 3 has epoch 5, which is lower than epoch 6 of slot 2, so it cannot have been chosen and is dropped.
     assert.deepEqual([restarted.slots, filled.committed.length], [["=6/2"], 1]);
   });
 
-  it("a decided index proves nothing across ballots", () => {
-    // Member 3 accepted "old" of round 2 in slot 2; leader 3 decides another value there.
+  it("the leader's decided index does not commit a value accepted in an earlier ballot", () => {
+    // This member accepted a value in slot 2 in round 2. The leader of round 3 decides a different value there.
     const harness = new PaxosHarness({ slots: [[2, 2]] });
     harness.take();
     const beat = { session: 1, toIncarnation: 0, beat: 1, sentAt: 0, wantsResponse: false, trusted: false } as const;
@@ -333,22 +335,22 @@ describe("slots", () => {
     assert.deepEqual(committed, [noop(3, 2)]);
   });
 
-  it("an acceptance is durable before it is said, with its ballot", () => {
+  it("persists the ballot of an acceptance before acknowledging it", () => {
     const harness = new PaxosHarness({ slots: [[2, 2]] });
-    // The same value, in a later round: not a byte of it is written, but the acceptance waits for the ballot.
+    // The same value in a later round is not written again, but the acknowledgement waits for the ballot to be durable.
     const { sent, write } = harness.accept(2n, 3, [command(2, 2)]);
     assert.deepEqual(write?.entries, []);
     assert.equal(ofType(sent, "accepted")[0]?.after, write?.number);
     assert.deepEqual(decodeHardState(write?.state as Uint8Array).runs, [{ from: 2, round: 3 }]);
   });
 
-  it("a leader counts its own acceptance from when its ballot is durable", () => {
+  it("a leader counts its own acceptance only once the ballot is durable", () => {
     const harness = new PaxosHarness({ slots: [[2, 2]], voters: [1n, 2n, 3n] });
     harness.campaign();
     harness.sync();
     harness.promise(2n);
     assert.equal(harness.engine.status.role, "leader");
-    // Slot 2 is on disk, accepted in round 2; that it is accepted in round 3 is not.
+    // Slot 2 is durable as accepted in round 2, but not yet as accepted in round 3.
     assert.equal(harness.accepted(2n, 2).committed.length, 0);
     assert.deepEqual(
       harness.sync().committed.map(({ index }) => index),
@@ -356,8 +358,8 @@ describe("slots", () => {
     );
   });
 
-  it("values keep their epochs, and those never fall", () => {
-    // Leader A proposes in slots 2 and 3 of round 2 and reaches nobody; B decides slot 2 in round 3; A comes back.
+  it("drops accepted values whose epoch is lower than that of a preceding decided slot", () => {
+    // This member accepted slots 2 to 4 in round 2, but no quorum did. The leader of round 3 then decides slot 2.
     const harness = new PaxosHarness({
       slots: [
         [2, 2],
@@ -370,7 +372,7 @@ describe("slots", () => {
     assert.deepEqual([harness.slots, committed.map(({ epoch }) => epoch)], [["=3/2"], [3]]);
   });
 
-  it("what was accepted behind a snapshot stays accepted", () => {
+  it("keeps the values accepted after an installed snapshot's index", () => {
     const harness = new PaxosHarness({
       slots: [
         [2, 2],
@@ -394,10 +396,10 @@ describe("slots", () => {
 });
 
 describe("reads", () => {
-  it("a new leader answers none before a value of its own is decided: no ghost appears afterwards", () => {
+  it("a new leader serves no reads until a value of its round is decided, and the old leader's unreplicated value never appears", () => {
     const c = cluster();
     const old = c.elect();
-    // "ghost" is at the old leader only. A read of the next one that does not see it must not be followed by it.
+    // Only the old leader has "ghost". It must not be committed after a read on the new leader has missed it.
     c.isolate(old);
     put(c, old, "ghost");
     c.run(5);
@@ -422,7 +424,7 @@ describe("reads", () => {
 describe("flexible quorums", () => {
   const flexible = { flexibleQuorum: { phase2: 1 } } as const;
 
-  it("one acceptance decides, and a leader needs everybody's promise", () => {
+  it("with a phase 2 quorum of 1, one acceptance decides a value and an election needs every voter's promise", () => {
     const c = cluster({ engine: flexible, checkDurable: false });
     const leader = c.elect();
     const others = [1n, 2n, 3n].filter((id) => id !== leader);
@@ -444,7 +446,7 @@ describe("flexible quorums", () => {
     assert.equal(text(c, c.leader, c.proposals.get(call)?.index ?? 0), "alone");
   });
 
-  it("members that count differently do not work together, and none changes its mind", () => {
+  it("drops messages from a member with a different phase 2 size, and refuses to restart with a changed size", () => {
     const harness = new PaxosHarness({ options: flexible, state: { phase2: 1 } });
     const { sent, notices } = harness.receive(2n, { type: "survey", first: 2 }, { phase2: 2 });
     assert.deepEqual(

@@ -1,4 +1,4 @@
-/** What a leader sends its peers: values, heartbeats, and the wish for a snapshot where values are forgotten. */
+/** The leader's outgoing messages: values, heartbeats, and snapshot requests for peers that need compacted slots. */
 
 import { entryOverheadBytes } from "../common/entry-log.ts";
 import { formatId } from "../common/format-id.ts";
@@ -6,7 +6,7 @@ import { confirmedRound } from "../common/reads.ts";
 import type { Progress } from "./progress.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
-/** Sends a peer what its window has room for. */
+/** Sends a peer as many values as its in-flight window allows. */
 export function sendValues(s: PaxosState, p: Progress): void {
   const last = lastSlotFor(s, p);
   const burstEnd = p.burstEnd(s.options.maxMessageBytes);
@@ -17,7 +17,7 @@ export function sendValues(s: PaxosState, p: Progress): void {
   }
 }
 
-/** Sends again what a peer misses, from slot `from` to `to`, as far as one window reaches. */
+/** Retransmits slots `from` to `to`, in at most `maxInflightMessages` messages. */
 export function retransmit(s: PaxosState, p: Progress, from: number, to: number): void {
   const last = Math.min(to, lastSlotFor(s, p));
   for (let left = s.options.maxInflightMessages; left > 0 && from <= last; left--) {
@@ -26,7 +26,7 @@ export function retransmit(s: PaxosState, p: Progress, from: number, to: number)
   }
 }
 
-/** Without values: its acknowledgement tells what is durable there. */
+/** Sends an accept without values, so that the peer acknowledges which slots it holds durably. */
 export function sendEmptyAccept(s: PaxosState, p: Progress): void {
   const decided = decidedIndexFor(s, p);
   s.send(p.id, { type: "accept", session: p.session, first: p.match + 1, decided, entries: [] });
@@ -44,24 +44,28 @@ function sendAccept(s: PaxosState, p: Progress, first: number, last: number): { 
   return { count: entries.length, bytes };
 }
 
-/** A removed peer gets no more than its removal, and the slot behind it, which shows it that it can go. */
+/**
+ * Returns the last slot to send to a peer. A removed peer gets only the slots up to its removal and the next one, which
+ * shows that it can shut down.
+ */
 function lastSlotFor(s: PaxosState, p: Progress): number {
   return p.departing === null ? s.log.lastIndex : Math.min(s.log.lastIndex, p.departing.index + 1);
 }
 
 /**
- * What a peer is told of decisions. A removed one, whose machine may then be taken away, learns of its removal when a
- * slot behind it is decided: by then a quorum of those that stay knows of the change for ever.
+ * Returns the decided index to send to a peer. A removed peer may be shut down as soon as it learns of its removal, so
+ * that is withheld until a later slot is decided. By then, a quorum of the remaining members has durably recorded the
+ * change.
  */
 export function decidedIndexFor(s: PaxosState, { departing }: Progress): number {
   if (departing === null) return s.decided;
   return s.decided > departing.index ? departing.index + 1 : Math.min(s.decided, departing.index - 1);
 }
 
-/** The values a peer needs are forgotten: asks for a snapshot to be sent, if the peer is there to take it. */
+/** Requests that a snapshot be sent to a peer that needs compacted slots, if the peer has responded recently. */
 function requestSnapshot(s: PaxosState, p: Progress): void {
   if (p.incarnation === 0 || p.lastResponseAt < s.now - s.options.electionTimeoutMs) {
-    // Nobody listens: the next heartbeat that is answered comes back here.
+    // The peer is unresponsive. Its next heartbeat response triggers another attempt.
     p.becomeProbe();
     return;
   }
@@ -76,8 +80,8 @@ function requestSnapshot(s: PaxosState, p: Progress): void {
 }
 
 /**
- * Starts a round of heartbeats, a beat. All reads that arrived before it are confirmed by it. `timed`: the regular one,
- * whose answers also show what got lost.
+ * Starts a heartbeat round, which confirms all reads that arrived before it. `periodic` is true for the regular
+ * heartbeat, whose responses are also used to detect lost messages.
  */
 export function startHeartbeatRound(s: PaxosState, lead: Leadership, periodic: boolean): void {
   lead.heartbeatRound++;
@@ -90,7 +94,7 @@ export function startHeartbeatRound(s: PaxosState, lead: Leadership, periodic: b
   }
 }
 
-/** Tells the decided index; asks for an answer if `answer`. */
+/** Sends a heartbeat with the decided index. The peer responds only if `wantsResponse` is true. */
 export function sendHeartbeat(s: PaxosState, lead: Leadership, p: Progress, wantsResponse: boolean): void {
   const decided = decidedIndexFor(s, p);
   s.send(p.id, {
@@ -107,9 +111,10 @@ export function sendHeartbeat(s: PaxosState, lead: Leadership, p: Progress, want
 }
 
 /**
- * Whether an untrusted peer may be believed again. It may have lost values it accepted and knows not which. By now a
- * quorum *without it* has confirmed this leadership and decided all the leader had proposed when the peer returned; every
- * value that its lost acceptances helped to choose is among those, and the peer holds them again.
+ * Returns true if an untrusted peer can be trusted again. The peer may have lost accepted values without knowing which.
+ * It has recovered once a quorum that excludes it has confirmed this leadership and decided everything that the leader
+ * had proposed when the peer returned, and the peer holds those slots. They include every value that its lost
+ * acceptances helped to choose.
  */
 function isRecovered(s: PaxosState, lead: Leadership, p: Progress): boolean {
   const { recovery } = p;

@@ -1,4 +1,4 @@
-/** Bringing a peer forward with a whole state instead of values, and being brought forward. */
+/** Catching up by snapshot, on both the sending and the receiving side. */
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
@@ -10,7 +10,10 @@ import { dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import { becomeFollower } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 
-/** The snapshot reached the peer, or did not. Goes on with the next heartbeat's answer: no busy retry. */
+/**
+ * Handles the result of a snapshot transfer. Replication resumes with the next heartbeat response, which avoids a busy
+ * retry loop.
+ */
 export function onSnapshotSent(s: PaxosState, to: MemberId, index: number, ok: boolean): void {
   const p = s.lead?.progress.get(to);
   if (p === undefined || p.state !== "snapshot") return;
@@ -19,8 +22,9 @@ export function onSnapshotSent(s: PaxosState, to: MemberId, index: number, ok: b
 }
 
 /**
- * A snapshot from a leader is on disk. It is decided state, whatever became of the leader that sent it; but it must be
- * ahead of what is decided here. What was accepted behind it stays accepted.
+ * Handles a received snapshot that is on disk. It contains only decided state, so it is valid even if its sender is no
+ * longer the leader. It is installed only if it is ahead of the local decided index. Values accepted after its index
+ * are kept, unless they cannot have been chosen.
  */
 export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: SnapshotMeta): void {
   assert(s.applied <= s.decided, "applied is beyond decided");
@@ -34,8 +38,8 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
     return acknowledgeSnapshot(s, from);
   }
   if (s.lead !== null) return;
-  // Whoever knows a change of membership is in no round below the one that proposed it. And a phase 1 that began
-  // without this knowledge must begin again.
+  // A member that knows of a membership change must not be in a lower round than the one that proposed it. A phase 1
+  // that started without the snapshot's membership must be restarted.
   if (epoch > s.round) becomeFollower(s, epoch, 0n, `a snapshot of epoch ${epoch} arrived`);
   else if (s.role !== "follower") becomeFollower(s, s.round, 0n, "a snapshot arrived");
   const suffix = dropDecreasingEpochs(openSlots(s, index + 1), epoch);
@@ -49,8 +53,8 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
 }
 
 /**
- * Tells the leader how far this member is. The session is not known here: 0 counts only if the leader knows this
- * incarnation already, which it does, having sent the snapshot to it.
+ * Reports this member's position to the leader. The session is unknown here, so the message carries 0. The leader
+ * accepts that only from an incarnation that it already knows, which is the case after sending it a snapshot.
  */
 function acknowledgeSnapshot(s: PaxosState, from: MemberId): void {
   const to = s.leader === 0n ? from : s.leader;

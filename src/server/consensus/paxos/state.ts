@@ -17,45 +17,57 @@ import type { Message } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { hasPhase1, hasPhase2, phase2Reached } from "./quorums.ts";
 
-/** What exists only while leading. */
+/** State that exists only while this member is the leader. */
 export interface Leadership extends BaseLeadership<Progress> {
-  /** Slot of the no-op this leadership began with: settled once it is decided. */
+  /** Slot of the no-op that started this leadership. The leader is `settled` once it is decided. */
   readonly noopIndex: number;
-  /** The write that holds this member's own acceptance of what it took over: before, it does not count itself. */
+  /**
+   * The write that persists the leader's own acceptance of the recovered values. The leader counts towards a quorum
+   * only once it is durable.
+   */
   acceptWrite: number;
-  /** Values for the slots behind a change of membership, to be proposed when that is decided. */
+  /** Values queued for the slots after a pending membership change. They are proposed once the change is decided. */
   waiting: Entry[];
 }
 
 export class PaxosState extends EngineState<Leadership> {
-  /** See quorums.ts; 0: a majority. */
+  /** The phase 2 quorum size, or 0 for a majority. See quorums.ts. */
   readonly phase2: number;
-  /** In which round each open slot was accepted. */
+  /** The round in which each undecided slot was accepted. */
   readonly ballots: Ballots;
 
-  /** To whom this round was promised before it had a leader; 0n: to nobody. */
+  /** The proposer to which the current round is promised, or 0n if there is none. */
   proposer: MemberId;
-  /** What the leader of this round said is decided: true here as far as its values are here. */
+  /**
+   * The decided index announced by this round's leader. It applies locally only as far as this member holds that
+   * leader's values.
+   */
   leaderDecided = 0;
   candidacy: Candidacy | null = null;
 
-  /** This epoch's random timeout, and when it runs out. */
+  /** The current randomized election timeout. It expires at `electionDeadline`. */
   electionTimeoutMs = 0;
   electionDeadline = 0;
-  /** An election ahead of the timeout, because the link to the leader broke. */
+  /**
+   * The time of an election scheduled before the timeout, for example because the link to the leader broke. Null if
+   * there is none.
+   */
   earlyElectionAt: number | null = null;
   earlyAttempts = 0;
-  /** When the leader was last heard. */
+  /** The time of the last message from the leader. */
   leaderContact: number = Number.NEGATIVE_INFINITY;
   leaderLinkLost = false;
-  /** How often others were kept from standing because they lag, since a leader was known. */
+  /**
+   * The number of pre-votes from lagging candidates that counted towards the rejection limit since a leader was last
+   * known.
+   */
   lagRejections = 0;
-  /** Answers to the running survey. */
+  /** Responses to the current pre-vote (survey), by member. True means granted. */
   readonly preVotes: Map<MemberId, boolean> = new Map();
-  /** Numbers the promises given in this life and round. */
+  /** The number of promise replies sent in this incarnation and round. */
   replies = 0;
 
-  /** The acknowledgement to send at the end of the turn. */
+  /** The acknowledgement to send at the end of the event-loop iteration. */
   ack: { readonly to: MemberId; readonly round: number; readonly session: number } | null = null;
 
   constructor(options: EngineOptions, start: EngineStart, now: number) {
@@ -66,15 +78,18 @@ export class PaxosState extends EngineState<Leadership> {
     // that proposed it (docs/internals/paxos.md).
     this.proposer = this.round === saved.round ? saved.proposer : 0n;
     this.ballots = new Ballots(saved.runs.filter((run) => run.from <= this.log.lastIndex));
-    // With a tail that the storage lost, the state may speak of later writes than the log. What a value's epoch says
-    // is true all the same: its first proposer had it accepted in that round.
+    // If storage lost the tail of the log, the saved ballots may describe later writes than the log contains. Fall back
+    // to each value's epoch, the round in which its first proposer had it accepted.
     const ballotsUnreliable = start.untrusted || start.state === null;
     if (ballotsUnreliable) this.ballots.replace(this.decided + 1, this.#epochsFrom(this.decided + 1));
     if (ballotsUnreliable || this.ballots.runs.length < saved.runs.length) this.saveState();
     this.ballots.trim(this.decided);
   }
 
-  /** How many acceptances choose a value must never change in a group: phase 1 relies on what was true all along. */
+  /**
+   * Returns the configured phase 2 size, and throws if it differs from the saved one. The size must never change,
+   * because a phase 1 quorum must intersect the phase 2 quorums of all earlier rounds.
+   */
   #checkPhase2(saved: number | null): number {
     const configured = this.options.flexibleQuorum?.phase2 ?? 0;
     if (saved === null) this.saveState();
@@ -98,12 +113,12 @@ export class PaxosState extends EngineState<Leadership> {
     return rounds;
   }
 
-  /** The Paxos name of `epoch`: the promised ballot. Only its leader's proposals, or those of later rounds, are accepted. */
+  /** The Paxos name for `epoch`: the promised ballot. Proposals from lower rounds are rejected. */
   get round(): number {
     return this.epoch;
   }
 
-  /** The Paxos name of `commit`: all slots up to here are decided, and this member has their values. */
+  /** The Paxos name for `commit`: all slots up to this one are decided, and this member has their values. */
   get decided(): number {
     return this.commit;
   }
@@ -124,20 +139,20 @@ export class PaxosState extends EngineState<Leadership> {
     return phase2Reached(this.membership, this.phase2, reached);
   }
 
-  /** Who takes part in deciding the next slot: by the newest change that is decided. */
+  /** The membership that decides the next slot, as set by the latest decided change. */
   override get membership(): Membership {
     const { memberships, decided } = this;
     return memberships.activeIndex <= decided ? memberships.active : memberships.at(decided);
   }
 
-  /** The slot that brought this membership; of a snapshot, the snapshot's. */
+  /** The slot of the change that set `membership`, or the snapshot's index if the membership came from a snapshot. */
   get changedAt(): number {
     return this.memberships.indexAt(this.decided);
   }
 
   /**
-   * What may be given out as committed. A removed member does not learn of its removal before a slot behind it is
-   * decided: its owner will take it away, and until then it may be needed to bring the others forward.
+   * The highest slot that may be emitted as committed. A removed member withholds its own removal until a later slot is
+   * decided, because the replica then shuts it down. Until then it may be needed to bring the new members up to date.
    */
   override get emittable(): number {
     const { decided, membership } = this;
@@ -145,7 +160,7 @@ export class PaxosState extends EngineState<Leadership> {
     return isRemoved && decided === this.changedAt ? decided - 1 : decided;
   }
 
-  /** It leads, and a value of its own round is decided. */
+  /** True if this member is the leader and a value of its own round is decided. */
   get settled(): boolean {
     return this.lead !== null && this.decided >= this.lead.noopIndex;
   }
@@ -156,7 +171,7 @@ export class PaxosState extends EngineState<Leadership> {
     return encodeHardState({ round, proposer, decided, untrusted, promiseMs, phase2, runs: this.ballots.runs });
   }
 
-  /** Queues a message. `after`: the write that must be durable first; 0: none. */
+  /** Queues a message. It is held until write number `after` is durable; 0 means no wait. */
   send(to: MemberId, message: Message, after = 0): void {
     if (to === this.id) assert(false, "a member must not send a message to itself");
     const envelope = {

@@ -1,6 +1,4 @@
-/**
- * Random lives of whole clusters, as in ../swarm.test.ts: `QUORATE_SEEDS=start:count` runs more of them.
- */
+/** Randomized cluster simulations, as in ../swarm.test.ts. Set `QUORATE_SEEDS=start:count` to run more seeds. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { drawPlan, runSwarm } from "../testing/swarm.ts";
@@ -9,7 +7,7 @@ import { paxosKind } from "./kind.ts";
 const [first = 1, count = 100] = (process.env.QUORATE_SEEDS ?? "1:100").split(":").map(Number);
 
 describe("paxos swarm", () => {
-  it("the same seed is the same run", () => {
+  it("the same seed produces the same run", () => {
     assert.deepEqual(runSwarm(paxosKind, drawPlan(7)), runSwarm(paxosKind, drawPlan(7)));
   });
 
@@ -22,7 +20,7 @@ describe("paxos swarm", () => {
       committed += result.committed;
       reads += result.reads;
     }
-    // A swarm in which nothing happens proves nothing.
+    // Check that the runs made progress, because the safety checks pass trivially otherwise.
     assert.ok(committed > 10 * count && reads > 5 * count, `${committed} entries and ${reads} reads in ${count} runs`);
   });
 });

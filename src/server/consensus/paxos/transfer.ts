@@ -8,13 +8,15 @@ import { becomeFollower } from "./role.ts";
 import { sendHeartbeat } from "./sending.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
-/** Gives leadership up, to the best successor if there is one. Everybody is told what is decided first. */
+/**
+ * Steps down and hands leadership to the best successor, if there is one. First sends the decided index to all peers.
+ */
 export function resign(s: PaxosState, lead: Leadership, reason: string): void {
   for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, false);
   becomeFollower(s, s.round, 0n, nominateSuccessor(s, lead, reason));
 }
 
-/** The leader of this round asks this member to stand. */
+/** Starts an election immediately at the request of this round's leader. Returns false if the message is ignored. */
 export function onTimeoutNow(s: PaxosState, from: MemberId, round: number): boolean {
   if (round !== s.round || s.lead !== null || s.role === "candidate" || !canCampaign(s)) return false;
   if (s.leader !== 0n && s.leader !== from) return false;

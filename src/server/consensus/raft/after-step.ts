@@ -1,4 +1,6 @@
-/** What a leader owes at the end of a step, whatever the step was: after a commit, and while handing over. */
+/**
+ * The leader's follow-up work after every step: reacting to a new commit index and continuing a leadership transfer.
+ */
 
 import { continueChange } from "../common/joint-consensus.ts";
 import { releaseParkedReads } from "../common/reads.ts";

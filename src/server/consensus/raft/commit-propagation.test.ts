@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harness.ts";
 
-/** A settled leader whose peers have acknowledged one more entry; the effects of the moment it is committed. */
+/** Creates a settled leader and commits one more entry. Returns the effects of the step that commits it. */
 function committed(commitNoticeMs: number): { harness: RaftHarness; index: number; effects: HarnessEffects } {
   const harness = new RaftHarness({ options: { commitNoticeMs } });
   harness.settle();
@@ -15,8 +15,8 @@ function committed(commitNoticeMs: number): { harness: RaftHarness; index: numbe
 
 const notifiedPeers = (effects: HarnessEffects): bigint[] => ofType(effects.sent, "heartbeat").map(({ to }) => to);
 
-describe("telling peers what is committed", () => {
-  it("at once, unless it may wait", () => {
+describe("commit index propagation", () => {
+  it("sends the commit index immediately if commitNoticeMs is 0", () => {
     const { effects, index } = committed(0);
     assert.deepEqual(notifiedPeers(effects), [2n, 3n]);
     assert.deepEqual(
@@ -26,7 +26,7 @@ describe("telling peers what is committed", () => {
     assert.equal(effects.wakeAt, null);
   });
 
-  it("after its time, for which it asks to be woken", () => {
+  it("requests a wake-up and sends the commit index after commitNoticeMs", () => {
     const { harness, effects } = committed(5);
     assert.deepEqual([notifiedPeers(effects), effects.wakeAt], [[], harness.now + 5]);
     assert.deepEqual(notifiedPeers(harness.tick(4)), []);
@@ -35,7 +35,7 @@ describe("telling peers what is committed", () => {
     assert.deepEqual(notifiedPeers(harness.tick(5)), []);
   });
 
-  it("with the next append, and then not again", () => {
+  it("piggybacks the commit index on the next append and does not send it again", () => {
     const { harness, index } = committed(5);
     const next = harness.propose("y");
     assert.deepEqual(
@@ -48,7 +48,7 @@ describe("telling peers what is committed", () => {
     assert.deepEqual(notifiedPeers(harness.tick(5)), []);
   });
 
-  it("at once to a peer that waits for it, later to the others", () => {
+  it("sends the commit index immediately to a peer that waits for it, and later to the others", () => {
     const harness = new RaftHarness({ options: { commitNoticeMs: 5 } });
     harness.settle();
     harness.tick(20);
@@ -60,7 +60,7 @@ describe("telling peers what is committed", () => {
     assert.deepEqual(notifiedPeers(harness.tick(5)), [2n]);
   });
 
-  it("at once to a peer that reads", () => {
+  it("sends the commit index immediately to a peer that has requested a read index", () => {
     const harness = new RaftHarness({ options: { commitNoticeMs: 5 } });
     harness.settle();
     harness.tick(20);

@@ -1,4 +1,4 @@
-/** Takes each message from a peer to the room it is for, and drops what is of no use. */
+/** Routes each message from a peer to its handler, and drops messages that are invalid or obsolete. */
 
 import type { MemberId } from "../../../environment.ts";
 import { unreachable } from "../../../errors.ts";
@@ -22,7 +22,7 @@ import { becomeFollower } from "./role.ts";
 import type { RaftState } from "./state.ts";
 import { onTimeoutNow } from "./transfer.ts";
 
-/** Bytes from a peer: reads them, notes who speaks, and takes them to their room. */
+/** Decodes a message from a peer, records the sender's priority and disk state, and dispatches the message. */
 export function onMessage(s: RaftState, from: MemberId, bytes: Uint8Array): void {
   let envelope: Envelope;
   let message: Message;
@@ -47,7 +47,7 @@ function notePeer(s: RaftState, from: MemberId, envelope: Envelope): void {
   if (p !== undefined) p.stalled = envelope.stalled;
 }
 
-/** False: the message was of no use (late, or from somebody with no business here). */
+/** Returns false if the message was dropped, for example because it is stale or its sender is not a member. */
 function dispatch(s: RaftState, from: MemberId, envelope: Envelope, m: Message): boolean {
   const { epoch, incarnation, untrusted } = envelope;
   switch (m.type) {
@@ -92,10 +92,13 @@ function dispatch(s: RaftState, from: MemberId, envelope: Envelope, m: Message):
 }
 
 /**
- * An answer from a later epoch. From a member it ends this one's, so that a member stuck ahead alone comes back into the
- * group; from somebody who is not (a removed member) it means nothing. A deposed leader stands again soon: its
- * followers know it, so the group loses little time. Not one that was handing over: the later epoch is that of the
- * election it asked for, whose own message is still on its way.
+ * Handles a response from a higher epoch. If the sender is a member, this member becomes a follower in that epoch, so
+ * that a member that has advanced alone can rejoin the cluster. Responses from non-members, such as removed members,
+ * are ignored.
+ *
+ * A deposed leader schedules an early election, which keeps the outage short. A leader that was transferring leadership
+ * does not, because the higher epoch belongs to the election that it requested, and that vote request is still in
+ * flight.
  */
 function onHigherEpoch(s: RaftState, from: MemberId, epoch: number): boolean {
   if (!isMember(s.memberships.active, from)) return false;

@@ -24,7 +24,7 @@ describe("votes", () => {
     assert.equal(harness.engine.status.role, "leader");
   });
 
-  it("refuses a shorter log, also when its own end is not durable yet", () => {
+  it("rejects a candidate with a shorter log, and grants the vote to one with an equally long log", () => {
     const harness = new RaftHarness({ epochs: [2, 2] });
     const refused = harness.receive(2n, voteFor(2, 2), { epoch: 5 });
     assert.deepEqual(refused.sent[0]?.message, { type: "voteResponse", granted: false });
@@ -37,8 +37,9 @@ describe("votes", () => {
 });
 
 describe("pre-votes", () => {
-  // Seed 2246 of the swarm: a preferred candidate that was behind stood again and again, before the one who could win.
-  it("are not given while the disk stalls, since the vote would not come", () => {
+  // Swarm seed 2246: a high-priority candidate with a stale log campaigned repeatedly, always ahead of the member that
+  // could win.
+  it("are rejected while the disk is stalled, because the vote could not be persisted", () => {
     const harness = new RaftHarness();
     const requestPreVote = () => harness.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
     const granted = () => ofType(requestPreVote().sent, "preVoteResponse")[0]?.message.granted;
@@ -53,7 +54,7 @@ describe("pre-votes", () => {
 });
 
 describe("elections", () => {
-  it("a single voter leads at once, when its vote and its first entry are durable", () => {
+  it("a single voter campaigns immediately, leads once its vote is durable, and is settled once its first entry is", () => {
     const harness = new RaftHarness({ voters: [1n] });
     assert.equal(harness.tick(1).sent.length, 0);
     assert.equal(harness.engine.status.role, "candidate");
@@ -63,14 +64,14 @@ describe("elections", () => {
     assert.equal(harness.engine.status.settled, true);
   });
 
-  it("members that stand at the same time do not split for ever", () => {
+  it("five voters that start at the same time elect a leader despite split votes", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const c = cluster({ seed, voters: [1n, 2n, 3n, 4n, 5n] });
       c.elect(6000);
     }
   });
 
-  it("a pause does not make a member stand before it has heard what it missed", () => {
+  it("a follower that resumes after a long pause does not depose the leader", () => {
     const c = cluster();
     const leader = c.elect();
     c.run(500);
@@ -88,7 +89,7 @@ describe("elections", () => {
 });
 
 describe("late ticks", () => {
-  it("a leader that was stopped hears its peers out before it gives up; one that hears nobody gives up", () => {
+  it("a leader skips the quorum check on the first tick after a pause, and steps down on the next if no peer has responded", () => {
     const harness = new RaftHarness();
     harness.settle();
     harness.tick(5000);
@@ -97,7 +98,7 @@ describe("late ticks", () => {
     assert.equal(harness.engine.status.role, "follower");
   });
 
-  it("ticks that are always late still bring elections", () => {
+  it("an election starts even if every tick is late", () => {
     const harness = new RaftHarness();
     harness.tick(900);
     harness.tick(900);
@@ -107,8 +108,8 @@ describe("late ticks", () => {
   });
 });
 
-describe("a lost link", () => {
-  it("to the leader is answered by an election at once, without waiting for the timeout", () => {
+describe("link loss", () => {
+  it("losing the link to the leader starts an election without waiting for the timeout", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const c = cluster({ seed, reportLinks: true });
       const leader = c.elect();
@@ -120,7 +121,7 @@ describe("a lost link", () => {
     }
   });
 
-  it("of one follower alone deposes no leader", () => {
+  it("a link loss on a single follower does not depose the leader", () => {
     const c = cluster();
     const leader = c.elect();
     c.run(300);
@@ -135,7 +136,7 @@ describe("a lost link", () => {
     assert.equal(c.engine(follower).status.leader, leader);
   });
 
-  it("is forgotten when the leader is heard again, and once more: the first may be a dead one's last words", () => {
+  it("cancels the early election only after a second message from the leader, because the first may predate a crash", () => {
     const harness = new RaftHarness();
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     harness.step({ type: "linkLost", peer: 2n });
@@ -149,7 +150,7 @@ describe("a lost link", () => {
     assert.equal(harness.tick(1).wakeAt, null);
   });
 
-  it("tells the owner when to tick, and gives up after three tries", () => {
+  it("requests a wake-up for each early election, and stops after three attempts", () => {
     const harness = new RaftHarness();
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     let { wakeAt } = harness.step({ type: "linkLost", peer: 2n });
@@ -170,7 +171,7 @@ describe("priorities", () => {
   const preferring = (priorities: Record<string, number>) =>
     cluster({ seed: 3, perMember: (id) => ({ priority: priorities[String(id)] ?? 0 }) });
 
-  it("bring leadership to the preferred member, once it has kept up, and back when it returns", () => {
+  it("move leadership to the highest-priority member once it has caught up, and again after it restarts", () => {
     const c = preferring({ 3: 5 });
     c.elect();
     c.runUntil(() => c.leader === 3n && c.engine(3n).status.settled, 20_000, "leadership at member 3");
@@ -184,7 +185,7 @@ describe("priorities", () => {
     assert.deepEqual([c.leader, c.engine(3n).status.epoch], [3n, epoch], "leadership stays at member 3");
   });
 
-  it("do not bring leadership to a member that cannot keep up", () => {
+  it("do not move leadership to a partitioned member", () => {
     const c = preferring({ 3: 5 });
     c.cutBetween(3n, 1n);
     c.cutBetween(3n, 2n);

@@ -1,12 +1,13 @@
 /**
- * Becoming leader (paper §5.2, thesis §9.6).
+ * Leader election (paper §5.2, thesis §9.6).
  *
  *     follower --timeout, link lost--> preCandidate --quorum would vote--> candidate --quorum voted--> leader
  *         ^                                 |                                 |
- *         +----- a leader is heard, or too many say no, or a higher epoch ----+
+ *         +------ leader's message, too many rejections, or higher epoch -----+
  *
- * A pre-vote changes nothing on either side, so a member that nobody needs as leader (cut off, removed, behind) does not
- * disturb the others. Votes and vote requests leave only when the epoch, the vote and the log they speak of are durable.
+ * A pre-vote changes no persistent state on either side, so a member that is partitioned, removed or lagging cannot
+ * disrupt the cluster. Votes and vote requests are sent only once the epoch, vote and log that they refer to are
+ * durable.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -23,38 +24,47 @@ import type { Envelope, VoteRequest } from "./messages.ts";
 import { becomeFollower, enterEpoch, resetElectionTimeout, setLeader } from "./role.ts";
 import type { RaftState } from "./state.ts";
 
-/** Elections ahead of the timeout that follow one loss of a leader; after them, timeouts decide. */
+/**
+ * Maximum number of early elections (before the election timeout) after losing a leader. Further elections wait for the
+ * timeout.
+ */
 const maxEarlyAttempts = 3;
 
-/** Whether this member could be leader: it votes, and its disk can be relied on. */
+/** Returns true if this member may become leader: it is a voter, it is trusted, and its disk is not stalled. */
 export function canCampaign(s: RaftState): boolean {
   return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && !s.diskStalled;
 }
 
-/** Whether this member's promise to a leader forbids it to help elect `candidate` now. */
+/** Returns true if a lease promise to a leader currently forbids this member to help elect `candidate`. */
 function isBlockedByLease(s: RaftState, candidate: MemberId): boolean {
   return s.now < s.promiseUntil && candidate !== s.promisee;
 }
 
 /**
- * Whether this member has a leader that lives, and helps nobody else into its place (thesis §4.2.3).
+ * Returns true if this member has a live leader and must therefore reject `candidate` (leader stickiness, thesis
+ * §4.2.3).
  *
- * "Lives" means heard within the shortest election timeout, with the link to it unbroken. A lost link is taken as the
- * death of the process, so that a killed leader is replaced at once; one broken link deposes nobody, because the others,
- * whose links are whole, still refuse. That step is safe only where nobody relies on the refusal: the promise behind
- * lease reads (../common/reads.ts) is kept to its end, whatever became of the link. `promiseUntil` is set when a heartbeat is
- * answered, on the same clock that is compared here, and outlives a restart through the hard state, so a leader whose
- * lease has not run out has a quorum of members none of which reaches the lines below for another candidate.
+ * A leader is live if a message from it arrived within the minimum election timeout and its link is up. A lost link is
+ * treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot depose the leader,
+ * because the members that are still connected reject the candidate.
+ *
+ * This shortcut does not apply to the lease promise that lease reads depend on (../common/reads.ts), which holds until
+ * it expires even if the link is lost. `promiseUntil` is set when this member responds to a heartbeat, uses the same
+ * clock as this check, and survives a restart through the hard state. While a leader's lease is valid, a quorum
+ * therefore rejects every other candidate at the first check below.
  */
 function isBoundToLeader(s: RaftState, candidate: MemberId): boolean {
   if (isBlockedByLease(s, candidate)) return true;
   if (s.lead !== null) return isQuorumActive(s, s.lead);
-  // Its own leader asks: it has resigned.
+  // If the candidate is this member's own leader, it has stepped down.
   if (s.leader === 0n || s.leader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.leaderContact + s.options.electionTimeoutMs;
 }
 
-/** Looks at the clock; on everybody but a leader. */
+/**
+ * Starts a pre-vote if the election timeout has expired or an early election is due. Called on every member except the
+ * leader.
+ */
 export function tickElection(s: RaftState): void {
   const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUnopposedCandidate(s);
   if (!early && s.now < s.electionDeadline) return;
@@ -76,32 +86,38 @@ export function tickElection(s: RaftState): void {
   startPreVote(s);
 }
 
-/** Whether a candidate should wait for votes. Once one is refused, another may stand in this epoch and the votes be split. */
+/**
+ * Returns true if this member is a candidate with no rejections, and should keep waiting for votes. A rejection
+ * suggests a rival candidate in this epoch, and so a split vote.
+ */
 function isUnopposedCandidate(s: RaftState): boolean {
   return s.role === "candidate" && ![...s.votes.values()].includes(false);
 }
 
-/** The link to a peer broke. If it was the leader's, an election follows at once. */
+/** Schedules an early election because the link to the leader broke. */
 export function onLeaderLinkLost(s: RaftState): void {
   s.leaderLinkLost = true;
   scheduleEarlyElection(s, 0);
 }
 
 /**
- * Plans an election ahead of the timeout. Members wait for different times, the preferred and then the lower ids less,
- * so that they do not split the votes.
+ * Schedules an election before the election timeout. The delay is staggered by priority and then by ID, to avoid split
+ * votes.
  */
 export function scheduleEarlyElection(s: RaftState, delayMs: number): void {
   if (s.earlyElectionAt !== null || s.earlyAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
   const rivals = allVoters(s.memberships.active).filter((id) => id !== s.leader && id !== s.id);
   const rank = rivals.filter((id) => hasPrecedence(s, id)).length;
   const slot = s.options.heartbeatIntervalMs / 5;
-  // A promise comes first; the others' ends a little later than one's own.
+  // Wait for the lease promise to expire, with a margin because the other members' promises may expire slightly later.
   const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + slot / 2 : s.now;
   s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + slot * rank + s.random.between(0, slot / 4);
 }
 
-/** Whether a peer goes first where both could stand. */
+/**
+ * Returns true if `peer` should campaign before this member: it has a higher priority, or the same priority and a lower
+ * ID.
+ */
 function hasPrecedence(s: RaftState, peer: MemberId): boolean {
   const own = s.options.priority;
   const priority = s.priorities.get(peer) ?? own;
@@ -109,7 +125,8 @@ function hasPrecedence(s: RaftState, peer: MemberId): boolean {
 }
 
 function startPreVote(s: RaftState): void {
-  // It must forget the leader: members that all believe in a dead one would refuse each other for ever (etcd#8334).
+  // Clear the leader. Otherwise members that all still follow a dead leader would reject each other forever
+  // (etcd#8334).
   setLeader(s, 0n);
   s.role = "preCandidate";
   s.votes.clear();
@@ -120,7 +137,7 @@ function startPreVote(s: RaftState): void {
   countVotes(s);
 }
 
-/** Stands for election in the next epoch. `transfer`: at the wish of the leader itself. */
+/** Becomes a candidate in the next epoch. `transfer` is true if the leader requested the election. */
 export function startElection(s: RaftState, transfer: boolean): void {
   enterEpoch(s, s.epoch + 1, s.id);
   s.role = "candidate";
@@ -153,7 +170,7 @@ function countVotes(s: RaftState): void {
   }
 }
 
-/** A candidate's own vote counts from when it is durable. */
+/** Counts a candidate's own vote once it is durable. */
 export function onVoteDurable(s: RaftState): void {
   if (s.role !== "candidate" || s.writes.durable < s.voteWrite || s.votes.has(s.id)) return;
   s.votes.set(s.id, true);
@@ -162,17 +179,18 @@ export function onVoteDurable(s: RaftState): void {
 
 export function onPreVote(s: RaftState, from: MemberId, envelope: Envelope, m: VoteRequest): void {
   const proposedEpoch = envelope.epoch + 1;
-  // A vote must become durable: who can't write would promise one that never comes, and the epoch would rise in vain.
+  // A real vote must be persisted. A member that cannot write rejects the pre-vote, so that the candidate does not
+  // increment the epoch for a vote that never arrives.
   const couldVote = !s.untrusted && !s.diskStalled && !isBoundToLeader(s, from);
   const granted = proposedEpoch > s.epoch && couldVote && isLogUpToDate(s, m);
-  // Both ask at once: one of them waits, or both would stand and split the votes.
+  // If two members start a pre-vote at the same time, the one without precedence yields, to avoid a split vote.
   if (granted && s.role === "preCandidate" && hasPrecedence(s, from)) {
     becomeFollower(s, s.epoch, 0n, `${formatId(from)} takes precedence`);
   }
-  // Whoever was found fit goes first.
+  // Postpone this member's early election, so that the candidate whose pre-vote it granted can campaign first.
   if (granted && s.earlyElectionAt !== null)
     s.earlyElectionAt = Math.max(s.earlyElectionAt, s.now + 0.5 * s.options.heartbeatIntervalMs);
-  // The answer carries this member's own epoch, so that one that lags behind catches up (etcd#8501).
+  // The response carries this member's epoch, so that a candidate with a lower epoch catches up (etcd#8501).
   s.send(from, { type: "preVoteResponse", proposedEpoch, granted });
 }
 
@@ -214,7 +232,7 @@ export function onVoteResponse(s: RaftState, from: MemberId, epoch: number, gran
   return true;
 }
 
-/** Votes are a set: a repeated answer counts once, and the first one stands. */
+/** Records a member's first response. Duplicates are ignored. */
 function recordVote(s: RaftState, from: MemberId, granted: boolean): void {
   if (s.votes.has(from)) return;
   s.votes.set(from, granted);

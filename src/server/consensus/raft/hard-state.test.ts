@@ -4,13 +4,16 @@ import fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { decodeHardState, encodeHardState } from "./hard-state.ts";
 
-/** fast-check's records have no prototype, decoded objects do. */
+/**
+ * Generates records with the normal object prototype, like decoded objects. By default, fast-check's records may have
+ * none.
+ */
 function plain<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record(model, { noNullPrototype: true }) as fc.Arbitrary<T>;
 }
 
 describe("hard state", () => {
-  it("comes back as it was", () => {
+  it("round-trips through encoding and decoding", () => {
     const any = plain({
       epoch: fc.maxSafeNat(),
       vote: fc.bigInt({ min: 0n, max: (1n << 64n) - 1n }),
@@ -21,7 +24,7 @@ describe("hard state", () => {
     fc.assert(fc.property(any, (state) => assert.deepEqual(decodeHardState(encodeHardState(state)), state)));
   });
 
-  it("refuses every other length, version and flag", () => {
+  it("rejects a wrong length, an unknown version and unknown flags", () => {
     const good = encodeHardState({ epoch: 3, vote: 1n, commit: 2, untrusted: false, promiseMs: 0 });
     for (let size = 0; size < good.length; size++)
       assert.throws(() => decodeHardState(good.subarray(0, size)), DecodeError);

@@ -1,21 +1,24 @@
 /**
- * What a member must not forget: the epoch, its vote in it, and promises that outlive a crash.
+ * The state that a member persists across crashes: its epoch, its vote in that epoch, and its lease promise.
  *
  *     version u8 (1) | flags u8 (1: untrusted) | epoch u64 | vote u64 | commit u64 | lease promise ms u32
  *
- * `commit` is a help for a quick start, saved only when something else is.
+ * `commit` only speeds up restarts. It is saved only together with other changes, so it may be stale.
  */
 import type { MemberId } from "../../../environment.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";
 
 export interface HardState {
   readonly epoch: number;
-  /** Whom this member voted for in `epoch`; 0n: nobody. */
+  /** The candidate that this member voted for in `epoch`, or 0n if it has not voted. */
   readonly vote: MemberId;
   readonly commit: number;
-  /** See `EngineStart.untrusted`: stays until a leader ends it, also over a further restart. */
+  /** See `EngineStart.untrusted`. Stays set, even across restarts, until a leader clears it. */
   readonly untrusted: boolean;
-  /** How long this member promises leaders not to help elect another (lease reads); ms, 0: no such promise. */
+  /**
+   * Duration in ms of this member's lease promises (not to help elect another leader, for lease reads), or 0 if it
+   * makes none.
+   */
   readonly promiseMs: number;
 }
 

@@ -1,8 +1,8 @@
 /**
- * Heartbeats: how a leader is known to be alive, and how it knows that it still leads.
+ * Heartbeats show followers that the leader is alive, and confirm its leadership.
  *
- * A round of heartbeats is numbered, and its answers bring the number and the leader's own time of sending back. They
- * confirm read indexes, extend leases, re-open a window whose messages got lost, and show which peers are there.
+ * Each heartbeat round has a number. Responses echo that number and the leader's send time. They confirm read indexes,
+ * extend the lease, unblock an in-flight window whose messages were lost, and show which peers are reachable.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -30,11 +30,11 @@ export function onHeartbeatResponse(
   if (lead === null || p === undefined || m.round > lead.heartbeatRound || m.sentAt > s.now) return false;
   if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.round);
-  // The drift allowed for is that of this member's own election timeout: of a longer promise no more counts.
+  // The clock drift allowance assumes this member's election timeout, so cap longer promises at that value.
   const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
   if (promiseMs > 0) p.promisedUntil = Math.max(p.promisedUntil, m.sentAt + promiseMs);
   p.paused = false;
-  // Whatever was on its way may be lost. An empty message finds out, even when the window is full.
+  // Appends in flight may have been lost. An empty append detects that, even when the window is full.
   if (p.state === "probe") sendAppend(s, p);
   else if (p.state === "replicate") checkForLoss(s, p);
   confirmReads(s, lead);
@@ -53,16 +53,19 @@ function checkForLoss(s: RaftState, p: Progress): void {
 
 export function onHeartbeat(s: RaftState, from: MemberId, epoch: number, m: Heartbeat): boolean {
   if (epoch < s.epoch) {
-    // The epoch in the answer tells the sender that its time is over, or frees this member if it is ahead alone.
+    // The response carries the higher epoch, which makes the stale leader step down. This also lets this member rejoin
+    // if it is the only one in that epoch.
     s.send(from, { type: "heartbeatResponse", session: m.session, round: 0, sentAt: 0, promiseMs: 0 });
     return true;
   }
   if (!onLeaderMessage(s, from, epoch)) return false;
-  // The epoch makes sure that this log holds the leader's entry there: a peer that lost data may hold another.
+  // Comparing the epoch ensures that this log has the leader's entry at that index. A member that lost data may have a
+  // different one.
   if (m.commitIndex > s.commit && s.log.epochAt(m.commitIndex) === m.commitEpoch) advanceCommit(s, m.commitIndex);
   if (m.trusted && s.untrusted && m.toIncarnation === s.incarnation) {
     s.untrusted = false;
-    // Whatever vote of this epoch was lost: it can only have gone to the leader that there is.
+    // This member may have lost its vote in this epoch. Record a vote for the current leader, so that it cannot vote
+    // for another candidate.
     if (s.vote === 0n) s.vote = from;
     s.saveState();
     s.notice("info", `${formatId(from)} has brought this member up to date: it can vote again`, {});

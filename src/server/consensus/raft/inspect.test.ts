@@ -13,8 +13,8 @@ const head = (message: Message): Uint8Array =>
 const defaults = { vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 } as const;
 const largeIndex = 2 ** 45 + 7;
 
-describe("peeking into Raft", () => {
-  it("finds what a message says about its sender's disk, in its first piece", () => {
+describe("raftPeek", () => {
+  it("reads a message's claims about its sender's durable state from the first encoded piece", () => {
     const cases: [Message, Partial<InspectedMessage>][] = [
       [{ type: "voteResponse", granted: true }, { vote: "receiver" }],
       [{ type: "voteResponse", granted: false }, {}],
@@ -51,12 +51,12 @@ describe("peeking into Raft", () => {
     }
   });
 
-  it("finds epoch, vote and promise in a state", () => {
+  it("reads the epoch, vote and lease promise from a hard state", () => {
     const state = { ...noHardState, epoch, vote: 3n, promiseMs: 8 };
     assert.deepEqual(raftPeek.state(encodeHardState(state)), state);
   });
 
-  it("takes other bytes for none of Raft's, whatever they are", () => {
+  it("never throws on arbitrary bytes, and returns null for truncated input", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         raftPeek.state(bytes);

@@ -1,4 +1,4 @@
-/** A leader's list of peers. */
+/** Adds peers to the leader's progress map. */
 
 import type { MemberId } from "../../../environment.ts";
 import { Progress } from "./progress.ts";

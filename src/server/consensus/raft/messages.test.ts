@@ -72,13 +72,16 @@ const message: fc.Arbitrary<Message> = fc.oneof(
 
 const sampleEnvelope: Envelope = { epoch: 9, incarnation: 1, priority: 0, untrusted: false, stalled: false };
 
-/** fast-check's records have no prototype, decoded objects do. */
+/**
+ * Generates records with the normal object prototype, like decoded objects. By default, fast-check's records may have
+ * none.
+ */
 function plain<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record(model, { noNullPrototype: true }) as fc.Arbitrary<T>;
 }
 
 describe("messages", () => {
-  it("come back as they were", () => {
+  it("round-trip through encoding and decoding", () => {
     fc.assert(
       fc.property(envelope, message, (e, m) => {
         assert.deepEqual(decodeMessage(joined(encodeMessage(e, m))), { envelope: e, message: m });
@@ -87,7 +90,7 @@ describe("messages", () => {
     );
   });
 
-  it("carry the entries' data without copying them, and are read without copying", () => {
+  it("are encoded and decoded without copying entry data", () => {
     const entries = [
       command(3, 5),
       { epoch: 4, index: 6, kind: EntryKind.noop, data: new Uint8Array(0) },
@@ -109,7 +112,7 @@ describe("messages", () => {
     assert.ok(read.type === "append" && read.entries[0]?.data.buffer === bytes.buffer);
   });
 
-  it("cut or lengthened anywhere, are a DecodeError", () => {
+  it("throw DecodeError if truncated or followed by extra bytes", () => {
     fc.assert(
       fc.property(envelope, message, fc.nat(), (e, m, cut) => {
         const bytes = joined(encodeMessage(e, m));
@@ -119,7 +122,7 @@ describe("messages", () => {
     );
   });
 
-  it("with any byte changed, are read as something or are a DecodeError, nothing else", () => {
+  it("either decode or throw DecodeError if any byte is changed", () => {
     fc.assert(
       fc.property(envelope, message, fc.nat(), fc.nat(255), (e, m, at, value) => {
         const bytes = joined(encodeMessage(e, m));
@@ -137,7 +140,7 @@ describe("messages", () => {
   const appendOf = (entries: readonly Entry[], prevEpoch = 2): Uint8Array =>
     joined(encodeMessage(sampleEnvelope, { type: "append", session: 1, prevIndex: 4, prevEpoch, commit: 0, entries }));
 
-  it("with entries that no leader could hold, are refused", () => {
+  it("are rejected if their entries have impossible epochs or an invalid membership", () => {
     assert.throws(
       () => decodeMessage(appendOf([command(10, 5)])),
       /an entry of epoch 10 after 2, in a message of epoch 9/,
@@ -150,13 +153,13 @@ describe("messages", () => {
     decodeMessage(appendOf([{ ...garbage, data }]));
   });
 
-  it("that promise more than they hold, are refused before any memory is taken", () => {
+  it("are rejected before allocation if the entry count exceeds the message size", () => {
     const bytes = appendOf([command(5, 5)]);
     new DataView(bytes.buffer).setUint32(20 + 28, 0xffffffff, true);
     assert.throws(() => decodeMessage(bytes), /4294967295 entries do not fit/);
   });
 
-  it("of another version, type or stance, or from nobody's incarnation, are refused", () => {
+  it("are rejected for an unknown version, type or flag, a zero incarnation, or an epoch out of range", () => {
     const bytes = joined(encodeMessage(sampleEnvelope, { type: "timeoutNow" }));
     const changed = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
     assert.throws(() => decodeMessage(changed(0, 2)), /version 2/);

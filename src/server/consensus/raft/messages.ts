@@ -1,34 +1,35 @@
 /**
- * What members say to each other, and how it looks on the wire (little endian).
+ * The Raft messages and their wire format (little endian).
  *
- *     message = version u8 (1) | type u8 | flags u8 | stance u8 | priority i32 | incarnation u32 | epoch u64 | body
- *     stance  = 1: sender is untrusted | 2: sender's disk is stalled
+ *     message      = version u8 (1) | type u8 | flags u8 | sender flags u8 | priority i32 | incarnation u32
+ *                    | epoch u64 | body
+ *     sender flags = 1: sender is untrusted | 2: sender's disk is stalled
  *
  *     1 append            session u32 | prev index u64 | prev epoch u64 | commit u64 | count u32
- *                         | count x (kind u8 | epoch u64 | length u32) | the entries' data, one behind the other
+ *                         | count x (kind u8 | epoch u64 | length u32) | the entries' data, concatenated
  *     2 appendResponse    session u32 | index u64 | hint index u64 | hint epoch u64 | last index u64     flags 1: ok
  *     3 heartbeat         session u32 | to incarnation u32 | round u64 | sent f64 | commit index u64
- *                         | commit epoch u64                                    flags 1: answer | 2: trusted again
+ *                         | commit epoch u64                            flags 1: wants response | 2: trusted again
  *     4 heartbeatResponse session u32 | round u64 | sent f64 | promise ms u32
  *     5 preVote           last index u64 | last epoch u64
- *     6 preVoteResponse   proposed epoch u64                                                             flags 1: yes
+ *     6 preVoteResponse   proposed epoch u64                                                         flags 1: granted
  *     7 vote              last index u64 | last epoch u64                                           flags 1: transfer
- *     8 voteResponse      -                                                                              flags 1: yes
+ *     8 voteResponse      -                                                                          flags 1: granted
  *     9 timeoutNow        -
  *    10 readRequest       token u64
  *    11 readResponse      token u64 | index u64                                                          flags 1: ok
  *
- * A pre-vote carries the sender's own epoch; the one it would stand in is one higher.
+ * A pre-vote carries the sender's current epoch. The epoch that it proposes is one higher.
  */
 
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";
 import { entryHeaderSize, finishWithEntries, readEntries } from "../common/entry-codec.ts";
 import type { Entry } from "../engine.ts";
 
-/** What every message says about its sender. */
+/** The header fields that describe the sender of every message. */
 export interface Envelope {
   readonly epoch: number;
-  /** A number the sender drew when it started: tells a restarted member from the one before. Never 0. */
+  /** A random nonzero number chosen at startup, which lets peers detect that the sender has restarted. */
   readonly incarnation: number;
   readonly priority: number;
   readonly untrusted: boolean;
@@ -37,7 +38,10 @@ export interface Envelope {
 
 export interface AppendMessage {
   readonly type: "append";
-  /** Counts how often the leader had to start anew with this peer, because it came back as another incarnation. */
+  /**
+   * The leader's replication session with this peer. Incremented whenever the leader detects that the peer has
+   * restarted.
+   */
   readonly session: number;
   readonly prevIndex: number;
   readonly prevEpoch: number;
@@ -49,9 +53,12 @@ export interface AppendResponse {
   readonly type: "appendResponse";
   readonly session: number;
   readonly ok: boolean;
-  /** ok: everything up to here matches and is durable. Otherwise: the `prevIndex` that did not match. */
+  /** On success, the log matches and is durable up to this index. On rejection, the `prevIndex` that did not match. */
   readonly index: number;
-  /** Not ok: where the logs may agree at best, with the epoch found there. */
+  /**
+   * On rejection, the highest index at which the logs may match. `hintEpoch` is the epoch of the follower's entry
+   * there.
+   */
   readonly hintIndex: number;
   readonly hintEpoch: number;
   readonly lastIndex: number;
@@ -60,16 +67,16 @@ export interface AppendResponse {
 export interface Heartbeat {
   readonly type: "heartbeat";
   readonly session: number;
-  /** The incarnation of the receiver that the leader knows; 0: none yet. */
+  /** The receiver's incarnation as known to the leader, or 0 if it is not known yet. */
   readonly toIncarnation: number;
   readonly round: number;
-  /** The leader's own clock when it sent this; comes back in the answer, so that a lease starts at the sending. */
+  /** The send time on the leader's clock. The response echoes it, so that the lease is measured from the send time. */
   readonly sentAt: number;
   readonly commitIndex: number;
-  /** With its epoch, a commit index is safe to tell even a peer whose log is not known. */
+  /** The epoch of the entry at `commitIndex`. It makes the commit index safe to send to a peer whose log is unknown. */
   readonly commitEpoch: number;
   readonly wantsResponse: boolean;
-  /** The receiver, in the incarnation named, has again everything it ever acknowledged. */
+  /** True if the receiver, in incarnation `toIncarnation`, has recovered everything that it ever acknowledged. */
   readonly trusted: boolean;
 }
 
@@ -78,7 +85,10 @@ export interface HeartbeatResponse {
   readonly session: number;
   readonly round: number;
   readonly sentAt: number;
-  /** From the receipt of the heartbeat on, the sender helps elect nobody else for this long; 0: no promise. */
+  /**
+   * The sender will not help elect another leader for this many ms after receiving the heartbeat. 0 means no lease
+   * promise.
+   */
   readonly promiseMs: number;
 }
 
@@ -86,7 +96,7 @@ export interface VoteRequest<T extends "preVote" | "vote" = "preVote" | "vote"> 
   readonly type: T;
   readonly lastIndex: number;
   readonly lastEpoch: number;
-  /** The leader itself asked for this election. */
+  /** True if the leader requested this election (leadership transfer). */
   readonly transfer: boolean;
 }
 
@@ -104,7 +114,9 @@ export type Message =
   | { readonly type: "readResponse"; readonly token: number; readonly index: number; readonly ok: boolean };
 
 const version = 1;
-/** No group gets here by holding elections; leaves room to go on counting. */
+/**
+ * The highest epoch that the decoder accepts. Elections never reach it, and higher epochs still fit in a safe integer.
+ */
 const maxEpoch = 2 ** 52;
 const headerSize = 20;
 
@@ -134,7 +146,7 @@ function writeHeader(envelope: Envelope, type: Message["type"], flags: number, b
   return writer;
 }
 
-/** The message in pieces to be sent one behind the other. The entries' data are pieces of their own, not copied. */
+/** Encodes a message as buffers to be sent in order. Each entry's data is a separate buffer and is not copied. */
 export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[] {
   switch (message.type) {
     case "append":
@@ -211,7 +223,10 @@ function encodeAppend(envelope: Envelope, message: AppendMessage): Uint8Array[] 
   return finishWithEntries(writer, entries);
 }
 
-/** @throws DecodeError for anything a sound engine would not have sent. Entry data are views of `bytes`. */
+/**
+ * Decodes a message. Entry data are views of `bytes`.
+ * @throws DecodeError for input that a correct engine would not have sent.
+ */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);
   const found = reader.u8();

@@ -32,14 +32,14 @@ describe("Progress", () => {
     assert.deepEqual([p.canSend, p.inflightBytes], [true, 0]);
   });
 
-  it("an older acknowledgement changes nothing", () => {
+  it("ignores a stale acknowledgement", () => {
     const p = progress();
     p.acknowledged(9);
     assert.equal(p.acknowledged(4), false);
     assert.deepEqual([p.match, p.next], [9, 10]);
   });
 
-  it("going back to probing empties the window and never goes behind what matches", () => {
+  it("becomeProbe clears the window and keeps next above match", () => {
     const p = progress();
     p.acknowledged(4);
     p.becomeReplicate();
@@ -48,14 +48,14 @@ describe("Progress", () => {
     assert.deepEqual([p.state, p.next, p.inflightMessages, p.inflightBytes], ["probe", 5, 0, 0]);
   });
 
-  it("sends nothing while a snapshot is on its way", () => {
+  it("sends nothing while a snapshot is in flight", () => {
     const p = progress();
     p.becomeSnapshot(4);
     assert.equal(p.canSend, false);
     assert.throws(() => p.sent(5, 1), /while a snapshot is in flight/);
   });
 
-  it("a restarted peer has acknowledged nothing, but is asked first for what it had", () => {
+  it("a restart resets match, and the first probe starts after the previous match", () => {
     const p = progress();
     p.incarnation = 3;
     p.promisedUntil = 99;

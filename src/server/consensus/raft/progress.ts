@@ -1,15 +1,15 @@
 /**
- * What a leader knows of one peer, and how much it may send it.
+ * The leader's replication state and flow control for one peer.
  *
  *                 acknowledged                   too far behind
  *        probe ----------------> replicate      any -----------> snapshot
  *          ^                        |                               |
- *          +------ refused, --------+                               |
+ *          +------ rejected, -------+                               |
  *          |       link lost                                        |
  *          +----------------- snapshot sent, or failed -------------+
  *
- * probe: one message at a time, until one is acknowledged. replicate: a pipeline of messages, bounded in number and
- * bytes. snapshot: nothing, a snapshot is on its way.
+ * In `probe`, the leader sends one message at a time until one is acknowledged. In `replicate`, it pipelines messages,
+ * limited in number and bytes. In `snapshot`, it sends no entries while a snapshot is in flight.
  */
 
 import { InvariantViolation } from "../../../errors.ts";
@@ -19,9 +19,9 @@ export type ProgressState = "probe" | "replicate" | "snapshot";
 
 export class Progress extends BaseProgress {
   state: ProgressState = "probe";
-  /** probe: the one message is out; wait for its answer or the next heartbeat's. */
+  /** In the probe state, true while the leader waits for a response to its probe or to the next heartbeat. */
   paused = false;
-  /** replicate: the earliest time for the next empty message that detects lost ones. */
+  /** In the replicate state, the earliest time to send the next empty append that detects lost messages. */
   nextLossCheck: number = Number.NEGATIVE_INFINITY;
 
   get canSend(): boolean {
@@ -35,7 +35,7 @@ export class Progress extends BaseProgress {
     }
   }
 
-  /** A message with entries up to `lastIndex` went out. */
+  /** Records that a message with entries up to `lastIndex` was sent. */
   sent(lastIndex: number, bytes: number): void {
     if (this.state === "probe") {
       this.paused = true;
@@ -70,7 +70,7 @@ export class Progress extends BaseProgress {
     this.clearWindow();
   }
 
-  /** The first probe asks for what an intact disk would hold. */
+  /** Resets the progress after the peer restarts. The first probe assumes that its log is intact. */
   override restarted(): void {
     super.restarted();
     this.session++;

@@ -14,8 +14,8 @@ import { RaftState } from "./state.ts";
 
 const emptyStart = { state: null, snapshot: null, entries: [], untrusted: false };
 
-describe("a Raft engine's start", () => {
-  it("from genesis gives out entry 1 and knows the members", () => {
+describe("Raft engine startup", () => {
+  it("from genesis, emits entry 1 as committed and knows the membership", () => {
     const first = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
     const engine = new Raft({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, ...first }, 0);
     assert.deepEqual(engine.effects().committed, first.entries);
@@ -23,14 +23,14 @@ describe("a Raft engine's start", () => {
     assert.throws(() => genesis(createMembership([]), new Uint8Array()), /no voter/);
   });
 
-  it("from nothing waits to be told", () => {
+  it("with empty storage, stays a follower and writes nothing", () => {
     const engine = new Raft({ ...defaultEngine, id: 1n, seed: 1 }, emptyStart, 0);
     for (let now = 0; now < 10_000; now += 50) engine.step({ type: "tick" }, now);
     assert.deepEqual([engine.status.role, engine.status.epoch, engine.status.lastIndex], ["follower", 0, 0]);
     assert.equal(engine.effects().write, null);
   });
 
-  it("gives out what it knew to be committed, at once", () => {
+  it("immediately emits the entries up to the saved commit index", () => {
     const harness = new RaftHarness({ epochs: [1, 1, 1], state: { commit: 3 } });
     assert.deepEqual(
       harness.take().committed.map(({ index }) => index),
@@ -38,7 +38,7 @@ describe("a Raft engine's start", () => {
     );
   });
 
-  it("refuses options that cannot work, naming them", () => {
+  it("rejects invalid options and names them in the error", () => {
     const wrong: [Partial<EngineOptions>, RegExp][] = [
       [{ id: 0n }, /member id 0/],
       [{ electionTimeoutMs: 150 }, /electionTimeoutMs is 150: it must be at least twice heartbeatIntervalMs \(100\)/],
@@ -57,7 +57,7 @@ describe("a Raft engine's start", () => {
     }
   });
 
-  it("refuses a state that it did not write", () => {
+  it("rejects an unreadable hard state as CORRUPT", () => {
     const make = (): Raft =>
       new Raft({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, state: new Uint8Array(3) }, 0);
     assert.throws(make, (error) => error instanceof QuorateError && error.code === "CORRUPT");
@@ -99,7 +99,7 @@ describe("a Raft engine's effects", () => {
     );
   });
 
-  it("tell of each change of status once", () => {
+  it("report each status change once", () => {
     const harness = new RaftHarness();
     harness.take();
     assert.equal(harness.append(2n, 2, { index: 1, epoch: 1 }, []).statusChanged, true);
@@ -117,7 +117,7 @@ describe("a Raft engine's effects", () => {
 });
 
 describe("a Raft engine's assertions", () => {
-  it("find wrong use by its owner", () => {
+  it("detect invalid durable and applied inputs from the caller", () => {
     const wrong: [Input, RegExp][] = [
       [{ type: "durable", write: 5 }, /write 5 cannot be durable/],
       [{ type: "applied", index: 9 }, /applied 9, but only/],
@@ -137,7 +137,7 @@ describe("a Raft engine's assertions", () => {
       0,
     );
 
-  it("bite on a state that cannot be", () => {
+  it("throw on an invalid state", () => {
     const broken: [(s: RaftState) => void, RegExp][] = [
       [(s) => (s.applied = 3), /the applied index exceeds the emitted index: follower 1 .* applied 3/],
       [(s) => (s.emitted = 2), /the emitted index exceeds the commit index/],
@@ -155,7 +155,7 @@ describe("a Raft engine's assertions", () => {
     }
   });
 
-  it("bite on a change that cannot be", () => {
+  it("throw on an invalid state transition", () => {
     const broken: [(s: RaftState) => void, RegExp][] = [
       [(s) => s.epoch--, /the epoch decreased/],
       [(s) => s.commit--, /the commit index decreased: .* commit 1/],
@@ -175,8 +175,8 @@ describe("a Raft engine's assertions", () => {
   });
 });
 
-describe("remote input", () => {
-  it("that is garbage is dropped and counted, and told of less and less often", () => {
+describe("messages from peers", () => {
+  it("drops and counts malformed messages, and logs them at a decreasing rate", () => {
     const harness = new RaftHarness();
     let noticeCount = 0;
     for (let i = 0; i < 100; i++) {
@@ -185,7 +185,7 @@ describe("remote input", () => {
     assert.deepEqual([harness.engine.status.droppedMessages, noticeCount], [100, 7]);
   });
 
-  it("in one's own name, or nobody's, is dropped", () => {
+  it("drops messages from its own ID or from ID 0", () => {
     const harness = new RaftHarness();
     const vote: Message = { type: "vote", lastIndex: 9, lastEpoch: 9, transfer: false };
     assert.deepEqual(
@@ -194,8 +194,8 @@ describe("remote input", () => {
     );
   });
 
-  // Whatever well-formed messages come, in whatever order and role, an engine goes on. Positions are kept small so that
-  // they meet what is there.
+  // The engine must tolerate well-formed messages in any order and any role. Indexes and epochs are small, so that they
+  // overlap with the local log.
   const small = fc.nat(8);
   const epoch = fc.integer({ min: 1, max: 8 });
   const peer = fc.constantFrom(2n, 3n, 4n);
@@ -258,7 +258,7 @@ describe("remote input", () => {
     { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom("linkLost" as const, "linkUp" as const), from: peer }) },
   );
 
-  it("that is well formed but makes no sense never stops an engine", () => {
+  it("does not throw on arbitrary well-formed messages", () => {
     fc.assert(
       fc.property(fc.array(event, { maxLength: 60 }), (events) => {
         const harness = new RaftHarness({ epochs: [1, 2] });
@@ -278,7 +278,7 @@ describe("remote input", () => {
     );
   });
 
-  it("a member that speaks of an epoch of its own is answered only if it takes part", () => {
+  it("steps down on a response with a higher epoch only if the sender is a member", () => {
     const harness = new RaftHarness();
     harness.settle();
     harness.receive(9n, { type: "voteResponse", granted: false }, { epoch: 30 });

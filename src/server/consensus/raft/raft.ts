@@ -2,15 +2,19 @@
  * Raft as an `Engine` (../engine.ts): plugs its elections and replication into the step loop of
  * ../common/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../common/.
  *
+ * `epoch` is what the Raft paper calls the "term". This code says `epoch` because the Raft, Paxos and Zab engines share
+ * code.
+ *
  *     election.ts         pre-vote and vote
  *     replication.ts      appends, acknowledgements, the commit rule
  *     heartbeat.ts        heartbeat rounds
  *     sending.ts          the leader's messages, paced by progress.ts
  *     role.ts             following a leader, stepping down
- *     after-step.ts     follow-up work after each step
+ *     after-step.ts       follow-up work after each step
  *     dispatch.ts         routes incoming messages
  *
- * Departures from paper and thesis are in docs/internals/divergence.md, the proofs in docs/internals/raft.md.
+ * Differences from the paper and the thesis are listed in docs/internals/divergence.md. The proofs are in
+ * docs/internals/raft.md.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -61,9 +65,9 @@ const protocol: Protocol<RaftState, Leadership, PreviousState> = {
 
 export class Raft extends BaseEngine<RaftState, Leadership, PreviousState> {
   /**
-   * @param start what the storage recovered.
-   * @param now as in `step`.
-   * @throws QuorateError `CONFIG` for options that cannot work, `CORRUPT` for a start that no Raft engine wrote.
+   * @param start the state recovered from storage.
+   * @param now the current time, as in `step`.
+   * @throws QuorateError `CONFIG` for invalid options, `CORRUPT` if `start` was not written by a Raft engine.
    */
   constructor(options: EngineOptions, start: EngineStart, now: number) {
     checkOptions(options);
@@ -75,7 +79,10 @@ export class Raft extends BaseEngine<RaftState, Leadership, PreviousState> {
   }
 }
 
-/** When a notice or an early election is due; one that waits for a running candidacy has no time of its own. */
+/**
+ * Returns when a leader's deferred messages or an early election are due, or null if neither is. A candidate schedules
+ * no wake-up for an early election.
+ */
 function wakeTime(s: RaftState): number | null {
   if (s.lead !== null) return s.lead.noticeAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
@@ -112,7 +119,7 @@ function onDurable(s: RaftState): void {
 function onLinkLost(s: RaftState, peer: MemberId): void {
   const p = s.lead?.progress.get(peer);
   if (p !== undefined) {
-    // What was on its way is lost. The next heartbeat that is answered, or the link's return, goes on.
+    // Messages in flight are lost. Replication resumes on the next heartbeat response or when the link is restored.
     if (p.state === "replicate") p.becomeProbe(p.match + 1);
     p.paused = true;
   } else if (peer === s.leader && peer !== s.id) {
@@ -131,12 +138,13 @@ function onLinkUp(s: RaftState, peer: MemberId): void {
     s.leaderLinkLost = false;
     s.earlyElectionAt = null;
   } else if (s.leader === 0n && isVoter(s.memberships.active, peer)) {
-    // A group that starts need not wait for a timeout; a heartbeat of a leader that exists comes first.
+    // A starting cluster need not wait for the election timeout. The delay lets an existing leader's heartbeat arrive
+    // first.
     scheduleEarlyElection(s, s.options.heartbeatIntervalMs);
   }
 }
 
-/** What a leader has to say at the end of a turn. */
+/** Sends the leader's pending messages at the end of an event-loop iteration. */
 function sendAsLeader(s: RaftState, lead: Leadership): void {
   if (readsNeedRound(s, lead)) startHeartbeatRound(s, lead);
   sendPaced(s, lead, sender);

@@ -25,7 +25,7 @@ const respondToHeartbeat = (
 const leased = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 100 };
 
 describe("read index", () => {
-  it("takes a round of heartbeats that began after the read; all reads of a turn share it", () => {
+  it("requires a heartbeat round started after the read, shared by all reads of one event-loop iteration", () => {
     const harness = new RaftHarness();
     harness.settle();
     const old = harness.tick(100);
@@ -45,14 +45,14 @@ describe("read index", () => {
     assert.equal(respondToHeartbeat(harness, 3n, effects).reads.length, 0, "reads are confirmed only once");
   });
 
-  it("a lost round is made good by the next heartbeat", () => {
+  it("the next heartbeat confirms a read whose round was lost", () => {
     const harness = new RaftHarness();
     harness.settle();
     read(harness);
     assert.equal(respondToHeartbeat(harness, 3n, harness.tick(100)).reads.length, 1);
   });
 
-  it("alone, a leader answers at once", () => {
+  it("a single voter confirms a read immediately", () => {
     const harness = new RaftHarness({ voters: [1n] });
     harness.tick(1);
     harness.sync();
@@ -60,7 +60,7 @@ describe("read index", () => {
     assert.deepEqual(read(harness).reads, [{ id: 1, index: 2 }]);
   });
 
-  it("learners and members under suspicion confirm nothing", () => {
+  it("responses from learners and untrusted members do not confirm reads", () => {
     const harness = new RaftHarness({ learners: [4n] });
     harness.settle();
     const effects = read(harness);
@@ -75,7 +75,7 @@ describe("read index", () => {
 });
 
 describe("reads on a follower", () => {
-  it("get their index from the leader, one question for all of a turn", () => {
+  it("get their index from the leader, with one request per event-loop iteration", () => {
     const harness = new RaftHarness();
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     harness.engine.step({ type: "read", id: 1 }, harness.now);
@@ -102,7 +102,7 @@ describe("reads on a follower", () => {
     assert.equal(c.readsDone.at(-1)?.index, c.committed);
   });
 
-  it("are refused while no leader is known, when it changes, and when no answer comes", () => {
+  it("are refused if no leader is known, if the leader changes, or if it does not respond", () => {
     const harness = new RaftHarness();
     assert.equal(read(harness).refused[0]?.reason, "no leader");
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
@@ -125,7 +125,7 @@ describe("reads on a follower", () => {
     assert.match(late[0]?.detail ?? "", /did not respond within 1000 ms/);
   });
 
-  it("an answer to a question of a former life is not taken for one's own", () => {
+  it("ignore a response to a request from before a restart", () => {
     const requestToken = (seed: number): number => {
       const harness = new RaftHarness({ options: { seed } });
       harness.append(2n, 2, { index: 1, epoch: 1 }, []);
@@ -144,7 +144,7 @@ describe("reads on a follower", () => {
     );
   });
 
-  it("are bounded: on the follower by number, on the leader by questions that wait", () => {
+  it("are limited by the number of pending reads on the follower, and of pending requests on the leader", () => {
     const follower = new RaftHarness();
     follower.append(2n, 2, { index: 1, epoch: 1 }, []);
     for (let id = 0; id <= maxForwardedReads; id++) follower.engine.step({ type: "read", id }, follower.now);
@@ -162,7 +162,7 @@ describe("reads on a follower", () => {
     assert.equal(ofType(rejected.sent, "readResponse")[0]?.message.ok, false);
   });
 
-  it("a member that does not lead turns them away, so that the asker need not wait", () => {
+  it("are rejected immediately if forwarded to a member that is not the leader", () => {
     const harness = new RaftHarness();
     const { sent } = harness.receive(2n, { type: "readRequest", token: 44 });
     assert.deepEqual(ofType(sent, "readResponse")[0]?.message, {
@@ -181,7 +181,7 @@ describe("lease reads", () => {
     return harness;
   };
 
-  it("need a quorum's promise, which only members give that would remember it", () => {
+  it("require lease promises from a quorum, which a follower gives only once the promise duration is durable", () => {
     const harness = leader();
     respondToHeartbeat(harness, 2n, harness.tick(100), 0);
     assert.equal(read(harness).reads.length, 0, "the response carried no lease promise");
@@ -209,7 +209,7 @@ describe("lease reads", () => {
     assert.equal(promisedMs(new RaftHarness()), 0, "a member without lease reads promises nothing");
   });
 
-  it("a promise is kept, whatever became of the link: an election waits for its end", () => {
+  it("an election waits for the lease promises to expire, even if the link to the leader is lost", () => {
     const c = cluster({ engine: leased, reportLinks: true });
     const old = c.elect();
     c.run(2000);

@@ -19,7 +19,7 @@ const change = (harness: RaftHarness, request: MembershipChange, context = new U
 const voters = (c: Cluster, id: bigint): readonly bigint[] => c.engine(id).status.membership.voters;
 
 describe("membership changes", () => {
-  it("are in force from the entry on; the entry carries the context and comes out as committed", () => {
+  it("take effect when appended, and their entry carries the context and is emitted on commit", () => {
     const harness = new RaftHarness();
     harness.settle();
     const { write, accepted, sent } = change(harness, add(4n));
@@ -38,13 +38,13 @@ describe("membership changes", () => {
     );
   });
 
-  it("that change nothing still carry their context", () => {
+  it("append an entry even if the membership is unchanged", () => {
     const harness = new RaftHarness();
     harness.settle();
     assert.equal(change(harness, add(1n)).write?.entries.length, 1);
   });
 
-  it("that cannot work are refused by name", () => {
+  it("are refused with a specific reason if they remove an unknown member or every voter", () => {
     const harness = new RaftHarness();
     harness.settle();
     const unknown = change(harness, remove(9n)).refused[0];
@@ -69,7 +69,7 @@ describe("membership changes", () => {
     assert.deepEqual(voters(c, 4n), [1n, 2n, 3n, 4n]);
   });
 
-  it("a group grows from one to three, and every step commits", () => {
+  it("a cluster grows from one voter to three, and then survives the loss of the first", () => {
     const c = cluster({ voters: [1n], joiners: [2n, 3n] });
     c.elect();
     for (const id of [2n, 3n]) {
@@ -83,7 +83,7 @@ describe("membership changes", () => {
     c.elect();
   });
 
-  it("several voters at once go through a joint membership, left by itself", () => {
+  it("changing several voters enters a joint membership and leaves it automatically", () => {
     const c = cluster({ joiners: [4n, 5n] });
     const leader = c.elect();
     const removed = leader === 3n ? 2n : 3n;

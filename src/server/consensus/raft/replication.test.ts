@@ -9,7 +9,7 @@ const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
 const first = { index: 1, epoch: 1 };
 
 describe("commit", () => {
-  it("a leader counts itself only as far as its own log is durable, and may commit before that", () => {
+  it("a leader counts its own log only as far as it is durable, but can commit before its own write completes", () => {
     const harness = new RaftHarness();
     harness.settle();
     const { lastIndex } = harness.engine.status;
@@ -21,7 +21,7 @@ describe("commit", () => {
     assert.equal(harness.sync().committed.length, 1);
   });
 
-  it("is told at once to those who hold the entry, and once more with every heartbeat", () => {
+  it("the leader sends a new commit index to its peers immediately, and again in the next heartbeat", () => {
     const harness = new RaftHarness();
     harness.settle();
     harness.propose();
@@ -38,7 +38,7 @@ describe("commit", () => {
     assert.equal(ofType(harness.tick(100).sent, "heartbeat")[0]?.message.commitIndex, 3);
   });
 
-  it("by heartbeat only where the log holds the leader's entry", () => {
+  it("a heartbeat advances the commit index only if the follower has the leader's entry at that index", () => {
     const harness = new RaftHarness({ epochs: [2, 2] });
     const heartbeat = {
       type: "heartbeat" as const,
@@ -57,7 +57,7 @@ describe("commit", () => {
     assert.equal(committed.length, 2);
   });
 
-  it("by append only as far as the message proves the log, not to what was there before", () => {
+  it("an append advances the commit index only up to its last entry, not over older unverified entries", () => {
     const harness = new RaftHarness({ epochs: [2, 2, 2] });
     harness.append(2n, 3, first, [command(2, 2)], 4);
     assert.equal(harness.engine.status.commit, 2);
@@ -65,13 +65,13 @@ describe("commit", () => {
 });
 
 describe("a follower's log", () => {
-  it("gives way to a newer leader's from the first difference on", () => {
+  it("is truncated at the first conflict with a newer leader's log", () => {
     const harness = new RaftHarness({ epochs: [2, 2, 2] });
     const { write } = harness.append(2n, 4, { index: 2, epoch: 2 }, [command(3, 3), command(4, 4)]);
     assert.deepEqual([write?.truncateFrom, write?.entries.map((entry) => entry.epoch)], [3, [3, 4]]);
   });
 
-  it("refuses what does not join its own: another epoch at the place before", () => {
+  it("rejects an append whose previous entry has a different epoch", () => {
     const harness = new RaftHarness({ epochs: [2, 2, 3, 3] });
     const { sent, write } = harness.append(2n, 5, { index: 4, epoch: 4 }, [command(5, 5)]);
     const [response] = ofType(sent, "appendResponse");
@@ -80,14 +80,14 @@ describe("a follower's log", () => {
     assert.deepEqual([write?.entries, write?.truncateFrom, harness.engine.status.lastIndex], [[], null, 5]);
   });
 
-  it("from a leader of the past is answered with the epoch that ended its time", () => {
+  it("rejects an append from a stale leader and responds with the current epoch", () => {
     const harness = new RaftHarness({ state: { epoch: 6 } });
     const { sent } = harness.append(2n, 4, first, [command(4, 2)]);
     assert.deepEqual([sent[0]?.envelope.epoch, ofType(sent, "appendResponse")[0]?.message.ok], [6, false]);
     assert.equal(harness.engine.status.leader, 0n);
   });
 
-  it("two leaders of one epoch: the second is not believed", () => {
+  it("ignores an append from a second leader of the same epoch", () => {
     const harness = new RaftHarness();
     harness.append(2n, 4, first, [command(4, 2)]);
     const { notices } = harness.append(3n, 4, first, [command(4, 2, "other")]);
@@ -96,7 +96,7 @@ describe("a follower's log", () => {
   });
 });
 
-describe("flow", () => {
+describe("flow control", () => {
   it("probes with one message, then sends a pipeline bounded in messages and in bytes", () => {
     const harness = new RaftHarness({
       options: { maxInflightMessages: 3, maxMessageBytes: 50, maxInflightBytes: 100_000 },
@@ -124,7 +124,7 @@ describe("flow", () => {
     );
   });
 
-  it("what arrives in one turn travels in one message, marked as bulk", () => {
+  it("batches the proposals of one event-loop iteration into one message, marked as bulk", () => {
     const harness = new RaftHarness();
     harness.settle();
     const { epoch } = harness.engine.status;
@@ -143,7 +143,7 @@ describe("flow", () => {
     );
   });
 
-  it("an acknowledgement of more than there is, or of a round that never was, is dropped", () => {
+  it("drops a response with an index beyond the log or an unknown heartbeat round", () => {
     const harness = new RaftHarness();
     harness.settle();
     harness.ack(2n, 99);
@@ -164,7 +164,7 @@ describe("flow", () => {
 });
 
 describe("a peer that restarts", () => {
-  it("with a sound disk goes on where it was, after one question", () => {
+  it("resumes replication without a data loss warning if its disk is intact", () => {
     const c = cluster();
     const leader = c.elect();
     for (let i = 0; i < 10; i++) c.propose(leader, new Uint8Array([i]));
@@ -181,8 +181,8 @@ describe("a peer that restarts", () => {
   });
 });
 
-describe("a member that cannot prove what it acknowledged", () => {
-  it("neither votes nor stands nor counts, until a quorum without it has vouched for what it holds", () => {
+describe("an untrusted member (one that may have lost acknowledged entries)", () => {
+  it("does not count towards commits or elections until a quorum that excludes it has confirmed its log", () => {
     const c = cluster({ checkDurable: false, voters: [1n, 2n, 3n] });
     const leader = c.elect();
     for (let i = 0; i < 10; i++) c.propose(leader, new Uint8Array([i]));
@@ -203,7 +203,7 @@ describe("a member that cannot prove what it acknowledged", () => {
     c.runUntil(() => !c.engine(damaged).status.untrusted, 10_000, "trusted again");
     c.run(300);
     assert.ok(c.agree([1n, 2n, 3n]));
-    // And it stays so after a restart.
+    // The member stays trusted after a restart.
     c.member(damaged).disk.untrusted = false;
     c.restart(damaged);
     assert.equal(c.engine(damaged).status.untrusted, false);
@@ -211,8 +211,8 @@ describe("a member that cannot prove what it acknowledged", () => {
     c.elect();
   });
 
-  // Simulator, seed 200596 (with Paxos): a damaged log ended before a write that had replaced entries.
-  it("does not believe that a log which lost its last writes holds what was committed", () => {
+  // Simulator seed 200596 (with Paxos): a damaged log ended before a write that had replaced entries.
+  it("ignores the saved commit index if the log lost its last writes", () => {
     const harness = new RaftHarness({ epochs: [1, 1, 1], state: { epoch: 2, commit: 4 }, start: { untrusted: true } });
     assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
     const prev = { prevIndex: 1, prevEpoch: 1 };
@@ -233,7 +233,7 @@ describe("a member that cannot prove what it acknowledged", () => {
     );
   });
 
-  it("remembers it over a further restart, whatever the storage says then", () => {
+  it("stays untrusted after another restart, even if storage reports no damage", () => {
     const harness = new RaftHarness({ start: { untrusted: true } });
     const { write } = harness.take();
     const restarted = new RaftHarness({ start: { state: write?.state ?? null } });
@@ -244,7 +244,7 @@ describe("a member that cannot prove what it acknowledged", () => {
     assert.deepEqual(vote.sent[0]?.message, { type: "voteResponse", granted: false });
   });
 
-  it("is not vouched for by a message meant for its former life", () => {
+  it("stays untrusted if the heartbeat that restores trust names a different incarnation", () => {
     const harness = new RaftHarness({ start: { untrusted: true } });
     const heartbeat = {
       type: "heartbeat" as const,

@@ -1,8 +1,9 @@
 /**
- * Getting the leader's log to the others: appending, sending, acknowledging, counting.
+ * Log replication: handling appends and their responses, and advancing the commit index.
  *
- * A leader's own disk works while the messages are on their way; it counts itself only as far as its own log is durable
- * (thesis §10.2.1). Messages are made once a turn, so that what arrived together travels together.
+ * The leader writes to its own disk in parallel with sending, and counts its own log only as far as it is durable
+ * (thesis §10.2.1). Messages are built once per event-loop iteration, so proposals that arrive together are sent
+ * together.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -31,7 +32,7 @@ export function onAppendResponse(
   if (lead === null || p === undefined) return false;
   if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
   if (m.ok) {
-    // Nobody can hold more of this leader's log than there is.
+    // A peer cannot match more of the log than the leader has.
     if (m.index > s.log.lastIndex) return false;
     onAcknowledged(s, lead, p, m.index);
   } else if (m.session === p.session) {
@@ -55,7 +56,8 @@ function onAcknowledged(s: RaftState, lead: Leadership, p: Progress, index: numb
 
 function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
   if (p.state === "snapshot") return;
-  // Late answers: in a pipeline everything up to `match` is settled, and a probe asks one question at a time.
+  // Ignore stale rejections. While replicating, only indexes between `match` and `next` are in flight. While probing,
+  // only `next - 1` is.
   if (p.state === "replicate" && (m.index <= p.match || m.index >= p.next)) return;
   if (p.state === "probe" && m.index !== p.next - 1) return;
   if (p.state === "probe" && p.match === 0 && p.matchBefore > 0 && m.index <= p.matchBefore && !p.lostData) {
@@ -70,15 +72,21 @@ function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
       },
     );
   }
-  // The peer's entry at the hint has the hint's epoch; ours agrees with it at best where our epochs are not above it.
+  // The peer's entry at `hintIndex` has `hintEpoch`, so the logs can match only where the leader's epoch is no higher
+  // than that.
   const possibleMatch = s.log.findConflictByEpoch(Math.min(m.hintIndex, m.index - 1), m.hintEpoch);
-  // Before the first entry all logs agree; what is behind our base takes a snapshot, which sending finds out.
+  // All logs match at index 0. A hint before the start of the leader's log requires a snapshot, which `sendAppend`
+  // detects.
   p.becomeProbe(m.hintIndex < s.log.base.index ? m.hintIndex + 1 : Math.max(possibleMatch, 0) + 1);
-  // Each refusal must lead further back; if one does not, the next heartbeat's answer is soon enough.
+  // Each rejection must move `next` back. If this one did not, wait for the next heartbeat response to avoid a busy
+  // loop.
   if (p.next > m.index) p.paused = true;
 }
 
-/** Commits what a quorum holds durably, if it ends in an entry of this epoch (paper §5.4.2, figure 8). */
+/**
+ * Commits the highest index that is durable on a quorum, if that entry is from the current epoch (paper §5.4.2, figure
+ * 8).
+ */
 export function maybeCommit(s: RaftState, lead: Leadership): void {
   const index = quorumReached(s.memberships.active, (id) => {
     if (id === s.id) return s.writes.durableIndex;
@@ -106,8 +114,8 @@ export function onAppend(s: RaftState, from: MemberId, epoch: number, m: AppendM
 }
 
 /**
- * The message begins in what is committed here: a duplicate, or the leader does not know yet how far this member is.
- * What is committed is never touched.
+ * Handles an append that starts before the local commit index: either a duplicate, or the leader does not yet know this
+ * member's position. Committed entries are never modified.
  */
 function onOverlap(s: RaftState, from: MemberId, m: AppendMessage): boolean {
   const covered = s.commit - m.prevIndex;
@@ -143,7 +151,7 @@ function appendEntries(s: RaftState, from: MemberId, m: AppendMessage, entries: 
   acknowledge(s, from, m.session, last);
 }
 
-/** A newer leader's log differs from here on: the only reason ever to drop entries (CCF#5674). */
+/** Truncates the log where it conflicts with a newer leader's. This is the only valid reason to truncate (CCF#5674). */
 function truncateConflict(s: RaftState, index: number): void {
   if (index <= s.commit)
     throw new InvariantViolation(`entry ${index} is committed (up to ${s.commit}) and cannot be replaced`);
@@ -153,7 +161,10 @@ function truncateConflict(s: RaftState, index: number): void {
   s.writes.truncated(index);
 }
 
-/** One acknowledgement a turn is enough: a leader's log only grows, so the highest index says all. */
+/**
+ * Merges acknowledgements into one per event-loop iteration. A leader's log only grows, so the highest index covers the
+ * others.
+ */
 function acknowledge(s: RaftState, to: MemberId, session: number, index: number): void {
   const { ack } = s;
   if (ack !== null && ack.to === to && ack.epoch === s.epoch && ack.session === session) {
@@ -163,7 +174,7 @@ function acknowledge(s: RaftState, to: MemberId, session: number, index: number)
   }
 }
 
-/** Sends the turn's acknowledgement, to leave once everything it speaks of is durable. */
+/** Sends the pending acknowledgement. It is held until the entries that it covers are durable. */
 export function sendAcknowledgement(s: RaftState): void {
   const { ack } = s;
   if (ack === null) return;

@@ -1,6 +1,4 @@
-/**
- * Following: how a member takes up another's leadership, or gives up its own.
- */
+/** Transitions to the follower role: following another leader and stepping down. */
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
@@ -9,8 +7,9 @@ import { refuseForwardedReads, refuseLeaderReads } from "../common/reads.ts";
 import type { RaftState } from "./state.ts";
 
 /**
- * A new epoch, in which this member has not voted yet. Saved before anything is said in it. Within one epoch the vote
- * is never cleared: a candidate that steps back keeps it (CCF#8094, nats-server#5314).
+ * Enters a higher epoch with the given vote (0n for none). Both are persisted before any message that depends on them
+ * is sent. The vote is never cleared within an epoch, so a candidate that steps down keeps it (CCF#8094,
+ * nats-server#5314).
  */
 export function enterEpoch(s: RaftState, epoch: number, vote: MemberId): void {
   if (epoch <= s.epoch) throw new InvariantViolation(`epoch ${epoch} does not follow ${s.epoch}`);
@@ -19,7 +18,7 @@ export function enterEpoch(s: RaftState, epoch: number, vote: MemberId): void {
   s.saveState();
 }
 
-/** Follows `leader` (0n: whoever will be found) in this or a later epoch. */
+/** Follows `leader` (0n if unknown) in the current or a higher epoch. */
 export function becomeFollower(s: RaftState, epoch: number, leader: MemberId, reason: string): void {
   if (epoch > s.epoch) enterEpoch(s, epoch, 0n);
   if (s.role !== "follower") {
@@ -52,8 +51,8 @@ export function setLeader(s: RaftState, leader: MemberId): void {
 }
 
 /**
- * Draws the time after which a silent leader is given up. Among members of different priority the most preferred ones
- * draw from the first half of the span and the others from the second.
+ * Picks a new randomized election timeout. If priorities differ, the voters with the highest priority pick from the
+ * first half of the range and the others from the second.
  */
 export function resetElectionTimeout(s: RaftState): void {
   const minTimeoutMs = s.options.electionTimeoutMs;
@@ -66,7 +65,7 @@ export function resetElectionTimeout(s: RaftState): void {
   s.electionDeadline = s.now + s.electionTimeoutMs;
 }
 
-/** How many other voters announced a higher and a lower priority than this member's own. */
+/** Counts the other voters that announced a higher or a lower priority than this member's. */
 export function rankByPriority(s: RaftState): { readonly above: number; readonly below: number } {
   let above = 0;
   let below = 0;
@@ -80,7 +79,8 @@ export function rankByPriority(s: RaftState): { readonly above: number; readonly
 }
 
 /**
- * A message that only the leader of `epoch` sends: follow it. False: it cannot be, this epoch has another leader.
+ * Handles a message that only the leader of `epoch` sends, and follows the sender. Returns false if the epoch already
+ * has a different leader.
  */
 export function onLeaderMessage(s: RaftState, from: MemberId, epoch: number): boolean {
   const wasLost = s.leaderLinkLost && epoch === s.epoch;
@@ -98,7 +98,8 @@ export function onLeaderMessage(s: RaftState, from: MemberId, epoch: number): bo
   }
   s.leaderContact = s.now;
   s.leaderLinkLost = false;
-  // A dead leader's last words may come behind the news of its end: it must be heard once more.
+  // A crashed leader's last message may arrive after the link loss is reported, so only a second message cancels the
+  // early election.
   s.earlyElectionAt = wasLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
   s.earlyAttempts = 0;
   s.electionDeadline = s.now + s.electionTimeoutMs;

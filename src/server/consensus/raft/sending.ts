@@ -1,4 +1,6 @@
-/** What a leader sends its followers: entries, heartbeats, and the wish for a snapshot where entries are forgotten. */
+/**
+ * The leader's outgoing messages: entries, heartbeats, and snapshot requests for followers that need compacted entries.
+ */
 
 import { entryOverheadBytes } from "../common/entry-log.ts";
 import { formatId } from "../common/format-id.ts";
@@ -6,7 +8,7 @@ import { confirmedRound } from "../common/reads.ts";
 import type { Progress } from "./progress.ts";
 import type { Leadership, RaftState } from "./state.ts";
 
-/** Sends a peer what its window has room for. */
+/** Sends a peer as many entries as its in-flight window allows. */
 export function sendAppends(s: RaftState, p: Progress): void {
   const burstEnd = p.burstEnd(s.options.maxMessageBytes);
   while (p.canSend && p.inflightBytes < burstEnd && p.next <= s.log.lastIndex) {
@@ -14,7 +16,10 @@ export function sendAppends(s: RaftState, p: Progress): void {
   }
 }
 
-/** Sends one message, empty if nothing is new: its answer tells where the peer is. False: a snapshot must do. */
+/**
+ * Sends one append, which is empty if there are no new entries or the window is full. The response reports the peer's
+ * position. Returns false if the peer needs a snapshot instead.
+ */
 export function sendAppend(s: RaftState, p: Progress): boolean {
   const prevIndex = p.next - 1;
   const prevEpoch = s.log.epochAt(prevIndex);
@@ -37,10 +42,10 @@ export function sendAppend(s: RaftState, p: Progress): boolean {
   return true;
 }
 
-/** The entries a peer needs are forgotten: asks for a snapshot to be sent, if the peer is there to take it. */
+/** Requests that a snapshot be sent to a peer that needs compacted entries, if the peer has responded recently. */
 export function requestSnapshot(s: RaftState, p: Progress): void {
   if (p.incarnation === 0 || p.lastResponseAt < s.now - s.options.electionTimeoutMs) {
-    // Nobody listens: the next heartbeat that is answered comes back here.
+    // The peer is unresponsive. Its next heartbeat response triggers another attempt.
     p.paused = true;
     if (p.state === "replicate") {
       p.becomeProbe(p.match + 1);
@@ -58,14 +63,14 @@ export function requestSnapshot(s: RaftState, p: Progress): void {
   });
 }
 
-/** Starts a round. All reads that arrived before it are confirmed by it. */
+/** Starts a heartbeat round, which confirms all reads that arrived before it. */
 export function startHeartbeatRound(s: RaftState, lead: Leadership): void {
   lead.heartbeatRound++;
   lead.reads.batch(lead.heartbeatRound, s.commit);
   for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, true);
 }
 
-/** Tells the commit index; asks for an answer if `answer`. */
+/** Sends a heartbeat with the commit index. The peer responds only if `wantsResponse` is true. */
 export function sendHeartbeat(s: RaftState, lead: Leadership, p: Progress, wantsResponse: boolean): void {
   const commitEpoch = s.log.epochAt(s.commit) ?? 0;
   s.send(p.id, {
@@ -83,9 +88,10 @@ export function sendHeartbeat(s: RaftState, lead: Leadership, p: Progress, wants
 }
 
 /**
- * Whether an untrusted peer may be believed again. It may have lost acknowledged entries and knows not which. By now a
- * quorum *without it* has confirmed this leadership and committed all the leader held when the peer returned; every
- * entry that its lost acknowledgements helped to commit is among those, and the peer holds them again.
+ * Returns true if an untrusted peer can be trusted again. The peer may have lost acknowledged entries without knowing
+ * which. It has recovered once a quorum that excludes it has confirmed this leadership and committed everything that
+ * the leader held when the peer returned, and the peer holds those entries. They include every entry that its lost
+ * acknowledgements helped to commit.
  */
 function isRecovered(s: RaftState, lead: Leadership, p: Progress): boolean {
   const { recovery } = p;

@@ -13,7 +13,10 @@ const meta = (epoch: number, index: number, membership = three): SnapshotMeta =>
 const received = (harness: RaftHarness, snapshot: SnapshotMeta): HarnessEffects =>
   harness.step({ type: "snapshotReceived", from: 2n, snapshot });
 
-/** Leads, has committed up to 10 and forgotten up to 8; 2 has everything, 3 was never heard. */
+/**
+ * Creates a leader that has committed up to index 10 and compacted up to 8. Member 2 is up to date, and member 3 has
+ * acknowledged nothing.
+ */
 function compacted(): RaftHarness {
   const harness = new RaftHarness({ epochs: [1, 1, 1, 1, 1, 1, 1, 1] });
   harness.settle([2n]);
@@ -23,7 +26,7 @@ function compacted(): RaftHarness {
 }
 
 describe("sending a snapshot", () => {
-  it("a peer that needs forgotten entries gets one, once, and goes on behind it", () => {
+  it("sends one snapshot to a peer that needs compacted entries, then resumes replication after it", () => {
     const harness = compacted();
     const refusal = {
       type: "appendResponse" as const,
@@ -49,7 +52,7 @@ describe("sending a snapshot", () => {
     assert.deepEqual([peer?.state, peer?.match, peer?.next], ["replicate", 9, 12]);
   });
 
-  it("one that failed is asked for again, at the pace of heartbeats", () => {
+  it("retries a failed snapshot only after the next heartbeat response", () => {
     const harness = compacted();
     const refusal = {
       type: "appendResponse" as const,
@@ -67,7 +70,7 @@ describe("sending a snapshot", () => {
     assert.deepEqual(harness.receive(3n, response).sendSnapshot, [{ to: 3n, index: 8 }]);
   });
 
-  it("one that is not needed any more, because the peer caught up otherwise, does not hold it up", () => {
+  it("resumes replication if the peer catches up while a snapshot is in flight, and ignores the snapshot's failure", () => {
     const harness = compacted();
     const refusal = {
       type: "appendResponse" as const,
@@ -85,7 +88,7 @@ describe("sending a snapshot", () => {
     assert.equal(harness.engine.status.peers.get(3n)?.state, "replicate");
   });
 
-  it("a wiped member is brought up by one while writes go on", () => {
+  it("a wiped member catches up from a snapshot while writes continue", () => {
     const c = cluster({ checkDurable: false });
     const leader = c.elect();
     for (let i = 0; i < 40; i++) {
@@ -106,7 +109,7 @@ describe("sending a snapshot", () => {
 });
 
 describe("receiving a snapshot", () => {
-  it("starts the log anew behind it, before anything else that is committed; the answer waits for the disk", () => {
+  it("restarts the log after the snapshot, and acknowledges only once the write is durable", () => {
     const harness = new RaftHarness({ epochs: [1, 1], state: { epoch: 3 } });
     harness.append(2n, 3, { index: 3, epoch: 1 }, []);
     const effects = received(harness, meta(3, 20));
@@ -125,7 +128,7 @@ describe("receiving a snapshot", () => {
     );
   });
 
-  it("when all its entries are here already, only tells that they are committed", () => {
+  it("only advances the commit index if the log already contains the snapshot's entries", () => {
     const harness = new RaftHarness({ epochs: [1, 1, 1] });
     harness.take();
     const effects = received(harness, meta(1, 3));
@@ -134,7 +137,7 @@ describe("receiving a snapshot", () => {
   });
 
   // Scenario 39 [etcd#10219].
-  it("scenario 39: the log's new beginning and the epoch are one write, so that neither is on disk without the other", () => {
+  it("scenario 39: persists the new log start and the epoch atomically, in one write", () => {
     const harness = new RaftHarness();
     const { write } = received(harness, meta(5, 20));
     assert.ok(write !== null && write.snapshot !== null && write.state !== null);
@@ -142,7 +145,7 @@ describe("receiving a snapshot", () => {
   });
 
   // Scenario 40 [etcd#18055, #20657, #7470].
-  it("scenario 40: of two in quick succession the newer wins, in either order, also within one turn", () => {
+  it("scenario 40: installs the newer of two snapshots received in one event-loop iteration, in either order", () => {
     for (const order of [
       [20, 30],
       [30, 20],
@@ -156,7 +159,7 @@ describe("receiving a snapshot", () => {
     }
   });
 
-  it("an old one is answered with what is committed", () => {
+  it("responds to a stale snapshot with the commit index and does not install it", () => {
     const harness = new RaftHarness();
     harness.append(2n, 3, { index: 1, epoch: 1 }, [command(3, 2), command(3, 3)], 3);
     const { sent, installSnapshot } = received(harness, meta(3, 2));
@@ -165,7 +168,7 @@ describe("receiving a snapshot", () => {
 });
 
 describe("compaction", () => {
-  it("forgets entries up to the given index and keeps the rest for peers that lag a little", () => {
+  it("discards entries up to the given index and keeps the rest for slightly lagging peers", () => {
     const harness = compacted();
     assert.deepEqual(
       [harness.engine.status.firstIndex, harness.engine.entryAt(8), harness.engine.entryAt(9)?.index],
@@ -173,7 +176,7 @@ describe("compaction", () => {
     );
   });
 
-  it("wrong use is found: a snapshot of what was never given out, of another epoch or membership", () => {
+  it("throws if the snapshot covers unemitted entries, has the wrong epoch or membership, or ends before the compaction index", () => {
     const at = (snapshot: SnapshotMeta, upTo = 1): (() => unknown) => {
       const harness = new RaftHarness({ epochs: [1, 1] });
       harness.settle();
@@ -185,7 +188,7 @@ describe("compaction", () => {
     assert.throws(at(meta(1, 2), 3), /cannot discard entries up to 3/);
   });
 
-  it("a restart begins behind the snapshot, and gives out only what follows", () => {
+  it("after a restart, the log starts after the snapshot and all members converge", () => {
     const c = cluster();
     const leader = c.elect();
     for (let i = 0; i < 25; i++) {

@@ -1,4 +1,4 @@
-/** Bringing a peer forward with a whole state instead of entries, and being brought forward. */
+/** Catching up by snapshot, on both the sending and the receiving side. */
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
@@ -8,7 +8,10 @@ import type { SnapshotMeta } from "../engine.ts";
 import { becomeFollower } from "./role.ts";
 import type { RaftState } from "./state.ts";
 
-/** The snapshot reached the peer, or did not. Goes on with a probe at the next heartbeat's answer: no busy retry. */
+/**
+ * Handles the result of a snapshot transfer. Probing resumes with the next heartbeat response, which avoids a busy
+ * retry loop.
+ */
 export function onSnapshotSent(s: RaftState, to: MemberId, index: number, ok: boolean): void {
   const p = s.lead?.progress.get(to);
   if (p === undefined || p.state !== "snapshot") return;
@@ -19,8 +22,8 @@ export function onSnapshotSent(s: RaftState, to: MemberId, index: number, ok: bo
 }
 
 /**
- * A snapshot from a leader is on disk. It is a state every leader's log leads through, whatever became of the leader
- * that sent it; but it must be ahead of what is committed here.
+ * Handles a received snapshot that is on disk. It contains only committed state, so it is valid even if its sender is
+ * no longer the leader. It is installed only if it is ahead of the local commit index.
  */
 export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: SnapshotMeta): void {
   assert(s.applied <= s.commit, "applied is beyond commit");
@@ -38,7 +41,7 @@ export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: Snaps
   }
   if (s.lead !== null) return;
   if (s.log.contains(snapshot)) {
-    // All entries are here; only their commitment was not known.
+    // The log already contains the snapshot's entries, so only the commit index needs to advance.
     advanceCommit(s, snapshot.index);
     acknowledgeSnapshot(s, from);
     return;
@@ -46,14 +49,14 @@ export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: Snaps
   if (snapshot.epoch > s.epoch) becomeFollower(s, snapshot.epoch, 0n, `a snapshot of epoch ${snapshot.epoch} arrived`);
   installSnapshot(s, from, snapshot);
   s.writes.restarted(snapshot);
-  // An acknowledgement gathered before speaks of a log that is gone.
+  // A pending acknowledgement refers to the log that was just discarded.
   s.ack = null;
   acknowledgeSnapshot(s, from);
 }
 
 /**
- * Tells the leader how far this member is. The session is not known here: 0 counts only if the leader knows this
- * incarnation already, which it does, having sent the snapshot to it.
+ * Reports this member's position to the leader. The session is unknown here, so the message carries 0. The leader
+ * accepts that only from an incarnation that it already knows, which is the case after sending it a snapshot.
  */
 function acknowledgeSnapshot(s: RaftState, from: MemberId): void {
   const to = s.leader === 0n ? from : s.leader;

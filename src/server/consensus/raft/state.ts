@@ -9,30 +9,36 @@ import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
 import { encodeMessage, type Message } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 
-/** What exists only while leading. */
+/** State that exists only while this member is the leader. */
 export interface Leadership extends BaseLeadership<Progress> {
-  /** Index of the no-op this leadership began with: settled once it is committed. */
+  /** Index of the no-op that started this leadership. The leader is `settled` once it is committed. */
   readonly noopIndex: number;
 }
 
 export class RaftState extends EngineState<Leadership> {
   vote: MemberId;
 
-  /** This epoch's random timeout, and when it runs out. */
+  /** The current randomized election timeout. It expires at `electionDeadline`. */
   electionTimeoutMs = 0;
   electionDeadline = 0;
-  /** An election ahead of the timeout, because the link to the leader broke. */
+  /**
+   * The time of an election scheduled before the timeout, for example because the link to the leader broke. Null if
+   * there is none.
+   */
   earlyElectionAt: number | null = null;
   earlyAttempts = 0;
-  /** When the leader was last heard. */
+  /** The time of the last message from the leader. */
   leaderContact: number = Number.NEGATIVE_INFINITY;
   leaderLinkLost = false;
-  /** Answers in the running (pre-)election; its own vote only once that is durable. */
+  /**
+   * Responses in the current pre-vote or election. In an election, the candidate's own vote is added only once it is
+   * durable.
+   */
   readonly votes: Map<MemberId, boolean> = new Map();
-  /** The write that holds this candidate's own vote. */
+  /** The number of the write that persists this candidate's own vote. */
   voteWrite = 0;
 
-  /** The acknowledgement to send at the end of the turn. */
+  /** The acknowledgement to send at the end of the event-loop iteration. */
   ack: { readonly to: MemberId; readonly epoch: number; session: number; index: number } | null = null;
 
   constructor(options: EngineOptions, start: EngineStart, now: number) {
@@ -41,7 +47,7 @@ export class RaftState extends EngineState<Leadership> {
     this.vote = this.epoch === saved.epoch ? saved.vote : 0n;
   }
 
-  /** It leads, and an entry of its own epoch is committed. */
+  /** True if this member is the leader and an entry of its own epoch is committed. */
   get settled(): boolean {
     return this.lead !== null && this.commit >= this.lead.noopIndex;
   }
@@ -52,7 +58,7 @@ export class RaftState extends EngineState<Leadership> {
     return encodeHardState({ epoch, vote, commit, untrusted, promiseMs });
   }
 
-  /** Queues a message. `after`: the write that must be durable first; 0: none. */
+  /** Queues a message. It is held until write number `after` is durable; 0 means no wait. */
   send(to: MemberId, message: Message, after = 0): void {
     assert(to !== this.id, "a member must not send a message to itself");
     const envelope = {

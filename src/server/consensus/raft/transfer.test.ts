@@ -6,8 +6,8 @@ import { type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harnes
 
 const transfer = (harness: RaftHarness, to: bigint): HarnessEffects => harness.step({ type: "transfer", id: 9, to });
 
-describe("a leader transfer (scenario 17)", () => {
-  it("does not go to a peer whose disk stalls, unless that is asked for", () => {
+describe("leadership transfer (scenario 17)", () => {
+  it("skips a peer with a stalled disk when choosing the transferee", () => {
     const harness = new RaftHarness();
     harness.settle();
     harness.ack(2n, 2, { stalled: true });
@@ -15,7 +15,7 @@ describe("a leader transfer (scenario 17)", () => {
     assert.deepEqual([harness.engine.status.transferee, ofType(sent, "timeoutNow").length], [3n, 1]);
   });
 
-  it("to a learner, a stranger or an untrusted member is refused", () => {
+  it("is refused if the target is a learner, a non-member or an untrusted member", () => {
     const harness = new RaftHarness({ learners: [4n] });
     assert.equal(transfer(harness, 2n).refused[0]?.reason, "not leader");
     harness.settle();
@@ -28,7 +28,7 @@ describe("a leader transfer (scenario 17)", () => {
     assert.equal(transfer(alone, 0n).refused[0]?.reason, "bad transferee");
   });
 
-  it("tells the target only when it holds everything, and its election passes members that believe in the leader", () => {
+  it("sends timeoutNow only once the target has caught up, and the target's vote request bypasses leader stickiness", () => {
     const harness = new RaftHarness();
     harness.settle();
     harness.propose();
@@ -47,8 +47,8 @@ describe("a leader transfer (scenario 17)", () => {
     assert.deepEqual(granted.sent[0]?.message, { type: "voteResponse", granted: true });
   });
 
-  // Seed 1000423 and others: the target's answers to older messages overtake its request for a vote.
-  it("is not undone by the old leader, when it hears of the target's epoch before it is asked for its vote", () => {
+  // Seed 1000423 and others: the target's responses to older messages arrive before its vote request.
+  it("the old leader starts no early election if it sees the target's epoch before the vote request", () => {
     const response = { type: "heartbeatResponse" as const, session: 1, round: 0, sentAt: 0, promiseMs: 0 };
     const after = (isTransferring: boolean): HarnessEffects => {
       const harness = new RaftHarness();
@@ -63,7 +63,7 @@ describe("a leader transfer (scenario 17)", () => {
     assert.notEqual(after(false).wakeAt, null);
   });
 
-  it("a message that asks to stand is followed only from the leader of this epoch, by a voter", () => {
+  it("only a voter obeys timeoutNow, and only from the leader of the current epoch", () => {
     const harness = new RaftHarness();
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     harness.receive(2n, { type: "timeoutNow" }, { epoch: 1 });

@@ -7,13 +7,15 @@ import { becomeFollower } from "./role.ts";
 import { sendHeartbeat } from "./sending.ts";
 import type { Leadership, RaftState } from "./state.ts";
 
-/** Gives leadership up, to the best successor if there is one. Everybody is told what is committed first. */
+/**
+ * Steps down and hands leadership to the best successor, if there is one. First sends the commit index to all peers.
+ */
 export function resign(s: RaftState, lead: Leadership, reason: string): void {
   for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, false);
   becomeFollower(s, s.epoch, 0n, nominateSuccessor(s, lead, reason));
 }
 
-/** The leader of this epoch asks this member to stand. */
+/** Starts an election immediately at the request of this epoch's leader. Returns false if the message is ignored. */
 export function onTimeoutNow(s: RaftState, from: MemberId, epoch: number): boolean {
   if (epoch !== s.epoch || s.lead !== null || s.role === "candidate" || !canCampaign(s)) return false;
   if (s.leader !== 0n && s.leader !== from) return false;

@@ -1,4 +1,4 @@
-/** What a simulated cluster is made from. */
+/** Configuration of a simulated cluster. */
 import type { MemberId } from "../../../environment.ts";
 import type { EngineOptions } from "../engine.ts";
 
@@ -6,17 +6,23 @@ export interface ClusterOptions {
   readonly seed: number;
   readonly voters: readonly MemberId[];
   readonly learners?: readonly MemberId[];
-  /** Started with nothing, to be added later. */
+  /** Members that start with empty storage, to be added later. */
   readonly joiners?: readonly MemberId[];
   readonly engine?: Partial<EngineOptions>;
   readonly perMember?: (id: MemberId) => Partial<EngineOptions>;
   readonly tickMs?: number;
-  /** Take a snapshot after so many applied entries, keeping `keepEntries` in memory; 0: never. */
+  /**
+   * Number of applied entries between snapshots, or 0 for no snapshots. Compaction keeps the last `keepEntries` in
+   * memory.
+   */
   readonly snapshotEvery?: number;
   readonly keepEntries?: number;
-  /** Ask the disks themselves whether a quorum holds what is committed; off where they lose data that they had. */
+  /**
+   * Whether to check on the simulated disks that a quorum holds each committed entry (default true). Disable it in
+   * tests that lose durable data.
+   */
   readonly checkDurable?: boolean;
-  /** Broken links are noticed and reported. */
+  /** Whether members receive `linkUp` and `linkLost` inputs when peers start and crash. */
   readonly reportLinks?: boolean;
 }
 

@@ -1,8 +1,8 @@
 /**
- * A whole cluster in virtual time: engines on a simulated network, with simulated disks and clocks, and the
- * safety properties looking on at every step. Same seed, same run.
+ * A cluster in virtual time: engines with a simulated network, disks and clocks. The safety properties are checked at
+ * every step, and the same seed produces the same run.
  *
- * Time is in milliseconds. Nothing happens between events, so a run of minutes takes milliseconds.
+ * Time is in milliseconds. The clock jumps from event to event, so simulating minutes takes milliseconds.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, EngineOptions, Entry, Input, Notice, Outbound } from "../engine.ts";
@@ -26,7 +26,7 @@ export class Cluster {
   readonly members: Map<MemberId, SimMember> = new Map();
   readonly network: SimNetwork;
   time = 0;
-  /** Proposals by id: the position they got; null: refused. */
+  /** The log position assigned to each proposal, by ID, or null if it was refused. */
   readonly proposals: Map<number, { epoch: number; index: number } | null> = new Map();
   readonly refusals: { member: MemberId; id: number; reason: string }[] = [];
   readonly readsDone: { member: MemberId; id: number; index: number }[] = [];
@@ -80,7 +80,7 @@ export class Cluster {
     this.time = end;
   }
 
-  /** Runs until `condition` holds; throws with `what` if it does not within `withinMs`. */
+  /** Runs until `condition` holds. Throws an error containing `description` if that takes longer than `withinMs`. */
   runUntil(condition: () => boolean, withinMs: number, description: string): void {
     const end = this.time + withinMs;
     while (!condition()) {
@@ -89,7 +89,7 @@ export class Cluster {
     }
   }
 
-  /** Runs the next event that is due until then. False: there is none, and it is then. */
+  /** Runs the next event that is due by `until`. If there is none, advances the clock to `until` and returns false. */
   advance(until: number): boolean {
     if (this.#queue.nextAt <= until) {
       this.#next();
@@ -140,7 +140,10 @@ export class Cluster {
     }
   }
 
-  /** Stops a member at once. A part of the writes under way may survive; peers see the link break if links are reported. */
+  /**
+   * Crashes a member. With `survivors` set to "some", a random prefix of its in-flight writes reaches the disk. If
+   * `reportLinks` is set, its peers are notified of the lost link.
+   */
   crash(id: MemberId, survivors: "none" | "some" = "none"): void {
     const member = this.member(id);
     if (!member.up) return;
@@ -162,7 +165,7 @@ export class Cluster {
     this.feed(id, { type: up ? "linkUp" : "linkLost", peer });
   }
 
-  /** SIGSTOP: inputs wait. */
+  /** Pauses a member, like SIGSTOP. Its inputs are queued until it resumes. */
   pause(id: MemberId): void {
     this.member(id).paused = true;
   }
@@ -181,13 +184,13 @@ export class Cluster {
 
   // Links
 
-  /** A message that `from` has not sent. */
+  /** Delivers a forged message that `from` never sent. */
   forge(from: MemberId, to: MemberId, bytes: Uint8Array): void {
     this.properties.forged(bytes);
     this.feed(to, { type: "message", from, bytes });
   }
 
-  /** Cuts both ways between two members. */
+  /** Cuts the link between two members in both directions. */
   cutBetween(a: MemberId, b: MemberId): void {
     this.network.cutBetween(a, b);
   }
@@ -201,7 +204,7 @@ export class Cluster {
     this.network.cut.clear();
   }
 
-  // A client's wishes
+  // Client requests
 
   propose(id: MemberId, data: Uint8Array): number {
     const call = this.#nextId++;
@@ -231,9 +234,9 @@ export class Cluster {
     return call;
   }
 
-  // Looking
+  // Inspection
 
-  /** What all members take for enough. */
+  /** The quorum configuration shared by all members. */
   get quorums(): Pick<EngineOptions, "flexibleQuorum"> {
     return { flexibleQuorum: this.#options.engine?.flexibleQuorum ?? null };
   }
@@ -259,20 +262,20 @@ export class Cluster {
     return this.leader;
   }
 
-  /** Whether all given members have applied everything that was committed anywhere. */
+  /** Returns true if all given members have applied every entry that any member has committed. */
   agree(ids: Iterable<MemberId>): boolean {
     for (const id of ids) if (this.member(id).applied < this.committed) return false;
     return true;
   }
 
-  /** Whether a proposal came out as committed. */
+  /** Returns true if the proposal with this ID was committed. */
   isCommitted(call: number): boolean {
     const position = this.proposals.get(call);
     if (position === undefined || position === null) return false;
     return this.properties.committed.epochAt(position.index) === position.epoch;
   }
 
-  /** The last index that anybody committed. */
+  /** The highest index that any member has committed. */
   get committed(): number {
     return this.properties.committed.last;
   }
@@ -281,7 +284,7 @@ export class Cluster {
     return describeCluster(this);
   }
 
-  // Carrying effects out
+  // Executing effects
 
   readonly #events = {
     send: (member: SimMember, message: Outbound): void => this.#send(member, message),
@@ -329,14 +332,14 @@ export class Cluster {
     }
   }
 
-  /** Completes, after a while, all writes that are under way now. */
+  /** Completes all writes that are currently in flight, after `delayMs`. */
   finishWrites(id: MemberId, delayMs: number): void {
     const member = this.member(id);
     const { incarnation } = member;
     const number = member.disk.inFlight.at(-1)?.number;
     if (number === undefined) return;
     this.after(delayMs, () => {
-      // A later, quicker write must not overtake: completing it completes this one, too.
+      // Writes complete in order, so a later, faster write may already have completed this one.
       if (member.incarnation === incarnation && member.up && member.disk.inFlight[0] !== undefined) {
         if (member.disk.inFlight[0].number <= number) this.feed(id, { type: "durable", write: number });
       }
@@ -394,7 +397,7 @@ export class Cluster {
   }
 }
 
-/** One array out of pieces. */
+/** Concatenates byte arrays. */
 export function joined(pieces: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
   let at = 0;

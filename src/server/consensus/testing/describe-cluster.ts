@@ -1,4 +1,4 @@
-/** A simulated cluster in words, for a failure's message. */
+/** Formats the state of a simulated cluster for failure messages. */
 import type { MemberId } from "../../../environment.ts";
 import type { Notice } from "../engine.ts";
 import type { SimMember } from "./sim-member.ts";

@@ -1,4 +1,7 @@
-/** What will happen when, in virtual time: a binary heap, ties in the order of scheduling. Deterministic. */
+/**
+ * A deterministic queue of events in virtual time. It is a binary heap, and events due at the same time run in
+ * scheduling order.
+ */
 
 interface Event {
   readonly at: number;
@@ -14,7 +17,7 @@ export class EventQueue {
     return this.#heap.length;
   }
 
-  /** When the next event is due; Infinity: none is. */
+  /** The time of the next event, or Infinity if the queue is empty. */
   get nextAt(): number {
     return this.#heap[0]?.at ?? Number.POSITIVE_INFINITY;
   }
@@ -33,7 +36,7 @@ export class EventQueue {
     heap[child] = event;
   }
 
-  /** Takes the next event out; the caller sets the time and runs it. */
+  /** Removes and returns the next event, or null if the queue is empty. The caller advances the clock and runs it. */
   take(): Event | null {
     const heap = this.#heap;
     const first = heap[0];

@@ -1,4 +1,4 @@
-/** Engines that do as a test says, under the eyes of the properties: each violation can be acted out. */
+/** Fake engines that a test controls and the invariant checks observe, so that the test can reproduce any violation. */
 import assert from "node:assert/strict";
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Engine, EngineStart, Entry, Input, Outbound, SnapshotMeta, Status, Write } from "../engine.ts";
@@ -74,10 +74,13 @@ export class FakeEngine implements Engine {
 export class FakeCluster {
   readonly properties: Properties = new Properties({ name: "raft", inspector: raftPeek });
   readonly engines: Map<MemberId, FakeEngine> = new Map();
-  /** What all clocks say, ms. */
+  /** The time on every member's clock, in ms. */
   now = 0;
 
-  /** Three members of a new group, which have given out its first entry, unless the test starts them by itself. */
+  /**
+   * Starts the members of a new cluster, each having emitted the genesis entry. Pass an empty list to start the members
+   * manually.
+   */
   constructor(ids: readonly MemberId[] = [1n, 2n, 3n]) {
     for (const id of ids) {
       this.start(id, { entries: [genesisEntry], state: hardState({ epoch: 1 }) });
@@ -97,7 +100,7 @@ export class FakeCluster {
     this.properties.started(id, engine.incarnation, fullStart, engine, { ...defaultEngine, id, seed: 1 });
   }
 
-  /** The member takes an input, and its status is this afterwards. */
+  /** Reports that the member processed `input`, and updates its status with `status`. */
   step(id: MemberId, status: Partial<Status>, input: Input = { type: "tick" }): void {
     const engine = this.engine(id);
     engine.status = { ...engine.status, ...status };
@@ -109,7 +112,7 @@ export class FakeCluster {
     this.properties.drained(id, engine.incarnation, { ...noEffects, ...effects }, engine.status);
   }
 
-  /** Entries are appended in memory and asked to be written, behind a truncation if one is named. */
+  /** Appends entries in memory and emits the write, truncating the log first if `rest.truncateFrom` is set. */
   write(id: MemberId, entries: readonly Entry[], rest: Partial<Write> = {}): void {
     const engine = this.engine(id);
     const { truncateFrom = null } = rest;
@@ -119,18 +122,18 @@ export class FakeCluster {
     this.drain(id, { write: { number: ++engine.writes, snapshot: null, truncateFrom, entries, state: null, ...rest } });
   }
 
-  /** All its writes are on disk. */
+  /** Reports all of the member's writes as durable. */
   sync(id: MemberId): void {
     this.step(id, {}, { type: "durable", write: this.engine(id).writes });
   }
 
-  /** Writes entries, and they are durable. */
+  /** Writes entries and reports them as durable. */
   store(id: MemberId, entries: readonly Entry[], rest: Partial<Write> = {}): void {
     this.write(id, entries, rest);
     this.sync(id);
   }
 
-  /** Time passes, in ticks of this member. */
+  /** Advances time by `ms`, ticking only this member. */
   wait(id: MemberId, ms: number): void {
     const tickMs = defaultEngine.heartbeatIntervalMs / 2;
     for (const end = this.now + ms; this.now < end; ) {
@@ -139,12 +142,12 @@ export class FakeCluster {
     }
   }
 
-  /** Its disk holds its vote. */
+  /** Persists the member's vote for `candidate`. */
   vote(id: MemberId, epoch: number, candidate: MemberId): void {
     this.store(id, [], { state: hardState({ epoch, vote: candidate }) });
   }
 
-  /** It becomes the leader of an epoch, by the votes of those who have no later one on disk. */
+  /** Makes the member the leader of `epoch`. Each of `voters` whose durable epoch is lower votes for it first. */
   lead(id: MemberId, epoch: number, voters: readonly MemberId[] = [...this.engines.keys()]): void {
     for (const voter of voters) if (this.#durableEpoch(voter) < epoch) this.vote(voter, epoch, id);
     this.step(id, { role: "leader", epoch, leader: id });
@@ -155,14 +158,14 @@ export class FakeCluster {
     return this.properties.members.get(id)?.durableEpoch ?? 0;
   }
 
-  /** Members 1 to 3 hold these entries, and the leader commits them. */
+  /** Stores the entries on every member and commits them on the leader. */
   commit(leader: MemberId, entries: readonly Entry[]): void {
     for (const id of this.engines.keys()) this.store(id, entries);
     this.step(leader, { commit: entries.at(-1)?.index ?? 0 });
     this.drain(leader, { committed: entries });
   }
 
-  /** A message arrives. */
+  /** Delivers a message and returns its encoded bytes. */
   deliver(from: MemberId, to: MemberId, epoch: number, message: Message): Uint8Array {
     const bytes = joined(this.message(to, epoch, message).pieces);
     this.step(to, {}, { type: "message", from, bytes });
@@ -183,12 +186,12 @@ export function snapshotAt(index: number, epoch: number, membership: Membership 
   return { index, epoch, membership };
 }
 
-/** A leader's first entry. */
+/** Creates a no-op entry, which a leader appends when it is elected. */
 export function noop(epoch: number, index: number): Entry {
   return { epoch, index, kind: EntryKind.noop, data: new Uint8Array(0) };
 }
 
-/** What is acted out violates this property, in such words. */
+/** Asserts that `act` violates `property` with a message that matches `pattern`. */
 export function assertViolation(property: string, pattern: RegExp, act: () => void): void {
   assert.throws(act, (error: unknown) => {
     assert.ok(error instanceof SafetyViolation, String(error));

@@ -1,9 +1,10 @@
 /**
- * What must come to pass, when faults end, within a bounded time: first among a healthy quorum, while everything else
- * stays broken; then everywhere.
+ * Liveness checks. After the faults end, the cluster must make progress within a bounded time: first with only a
+ * healthy quorum while the other members stay faulty, then with all members.
  *
- * The first is the harder promise. A member outside may be deaf, mute, half connected, stopped, or wait for its disk; it
- * may be the leader, or the one that leadership is handed to. Whatever it does, those inside must get on.
+ * The first guarantee is the stronger one. A member outside the quorum may be unable to receive or send, partially
+ * connected, stopped, or waiting for its disk. It may be the leader or the target of a leadership transfer. The quorum
+ * must make progress regardless.
  */
 import type { MemberId } from "../../../environment.ts";
 import { knownMemberships } from "../invariant-checks/known-memberships.ts";
@@ -13,7 +14,7 @@ import { isJoint, type Membership } from "../membership.ts";
 import type { Cluster } from "./cluster.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 
-/** Half a second each. */
+/** Each attempt takes 500 ms of virtual time. */
 const MAX_ATTEMPTS = 60;
 
 export class LivenessCheck {
@@ -22,7 +23,7 @@ export class LivenessCheck {
   readonly #ids: readonly MemberId[];
   readonly #reportLinks: boolean;
 
-  /** @param reportLinks whether members are told when links come back. */
+  /** @param reportLinks whether members are notified when links are restored. */
   constructor(context: ScenarioContext, reportLinks: boolean) {
     this.#context = context;
     this.#cluster = context.cluster;
@@ -38,7 +39,7 @@ export class LivenessCheck {
     this.#checkAllMembers();
   }
 
-  /** Ends what is wrong with these and between them, in no time. */
+  /** Immediately repairs these members and the links between them. */
   #repair(ids: readonly MemberId[]): void {
     const cluster = this.#cluster;
     for (const id of ids) {
@@ -65,7 +66,8 @@ export class LivenessCheck {
     const leader = this.#context.actingLeader();
     if (leader !== 0n && random.chance(0.4)) cluster.transfer(leader, this.#context.randomMember());
     for (const id of outside) this.#injectFault(id);
-    // Some troubles take a while to show: what was promised is not one write, but to go on.
+    // Some faults take a while to have an effect. Wait a random time first, because progress must continue beyond a
+    // single write.
     for (let rounds = random.below(16); rounds > 0; rounds--) this.#proposeToAllLeaders();
     const calls: number[] = [];
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
@@ -78,7 +80,10 @@ export class LivenessCheck {
     });
   }
 
-  /** Everybody who believes to lead gets a proposal; then half a second passes. */
+  /**
+   * Submits a proposal to every member that considers itself the leader, then runs for 500 ms. Returns the proposal
+   * IDs.
+   */
   #proposeToAllLeaders(): number[] {
     const cluster = this.#cluster;
     const leaders = this.#ids.filter(
@@ -90,8 +95,8 @@ export class LivenessCheck {
   }
 
   /**
-   * Trusted voters that suffice under every membership that anybody goes by, few of them; with good chance without the
-   * leader. Null: there are not enough.
+   * Picks a random, often minimal, set of trusted members that forms a quorum in every membership that any member uses.
+   * The leader is likely to be excluded. Returns null if there are not enough trusted members.
    */
   #chooseQuorum(): MemberId[] | null {
     const { random } = this.#context;
@@ -100,7 +105,8 @@ export class LivenessCheck {
     const memberships: Membership[] = this.#ids.flatMap((id) => knownMemberships(this.#cluster.engine(id)));
     const current = committed.membershipAt(committed.last);
     if (current !== null) memberships.push(current);
-    // Right behind a change, those who take over may know of nothing yet, in Paxos: then who does is needed.
+    // In Paxos, the new voters may have empty logs just after a membership change, so the set must include a member
+    // with an up-to-date log.
     const isSufficient = (ids: readonly MemberId[]): boolean =>
       ids.some((id) => status(id).lastIndex >= committed.last) &&
       memberships.every((membership) => canMakeProgress(membership, this.#cluster.quorums, (id) => ids.includes(id)));
@@ -116,7 +122,7 @@ export class LivenessCheck {
     return chosen;
   }
 
-  /** Something that lasts befalls a member outside the quorum. */
+  /** Injects a random lasting fault into a member outside the quorum. */
   #injectFault(id: MemberId): void {
     const { random } = this.#context;
     const cluster = this.#cluster;
@@ -135,11 +141,11 @@ export class LivenessCheck {
     } else cluster.isolate(id);
   }
 
-  /** There is a leader, all members agree, and writes and reads go through. */
+  /** Checks that a leader is elected, all members converge, and writes and reads succeed. */
   #checkAllMembers(): void {
     const cluster = this.#cluster;
     if (this.#mayLackTrustedQuorum()) return;
-    // A leadership may still be on the move (preferred members, stalled disks): ask until it is through.
+    // Leadership may still be moving because of priorities or stalled disks, so retry until it is stable.
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const leader = this.#elect();
       const call = cluster.propose(leader, new Uint8Array([1, 2, 3]));
@@ -172,9 +178,8 @@ export class LivenessCheck {
   }
 
   /**
-   * The rule a damaged member plays by may leave a group without a quorum of believable members: with two voters, say,
-   * or where one acceptance is enough to choose a value.
-   * No leader can then exist, rightly; only safety was to be seen.
+   * Returns true if an untrusted member may leave the cluster without a trusted quorum, for example with two voters or
+   * a phase 2 quorum of one. It is then correct that no leader is elected, and the run checks only safety.
    */
   #mayLackTrustedQuorum(): boolean {
     const status = this.#ids.map((id) => this.#cluster.engine(id).status);

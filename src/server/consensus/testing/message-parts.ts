@@ -1,18 +1,21 @@
-/** The parts that messages play, whatever each protocol calls them: for schedules that hold up or drop one kind. */
+/**
+ * Groups the message types of all protocols by purpose, so that a fault schedule can delay or drop one category with
+ * any engine.
+ */
 
 const categories = {
-  /** Asks to become leader. */
+  /** A request to be elected leader. */
   candidacy: ["vote", "preVote", "prepare", "survey", "leaderInfo"],
-  /** The leader's wish that the receiver take over. */
+  /** The leader's request that the receiver take over leadership. */
   handOver: ["timeoutNow", "handOver"],
-  /** Answers a heartbeat: what leases and reads rest on. */
+  /** A heartbeat response, which leases and reads depend on. */
   heartbeatResponse: ["heartbeatResponse", "pong"],
   acknowledgement: ["appendResponse", "accepted", "ack"],
-  /** Shows that there is a leader. */
+  /** A message that only a leader sends. */
   leadership: ["append", "heartbeat", "accept", "propose", "ping", "leaderInfo"],
 } as const;
 
-/** Whether a message of this type, as its protocol calls it, plays this part. */
+/** Returns true if the protocol-specific message `type` belongs to `category`. */
 export function isInCategory(category: keyof typeof categories, type: string): boolean {
   return (categories[category] as readonly string[]).includes(type);
 }

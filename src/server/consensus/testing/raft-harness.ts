@@ -1,4 +1,4 @@
-/** One Raft engine alone, its peers played by the test: every message and write is looked at by hand. */
+/** Test harness for a single Raft engine. The test acts as its peers and inspects every message and write. */
 import type { MemberId } from "../../../environment.ts";
 import { type Effects, type EngineOptions, type EngineStart, type Entry, EntryKind, type Input } from "../engine.ts";
 import { createMembership, emptyMembership, encodeMembershipEntry, type Membership } from "../membership.ts";
@@ -23,12 +23,12 @@ export interface HarnessSetup {
   readonly learners?: readonly MemberId[];
   readonly options?: Partial<EngineOptions>;
   readonly state?: Partial<HardState>;
-  /** Epochs of the entries behind the first one. */
+  /** The epochs of the entries from index 2 onwards. */
   readonly epochs?: readonly number[];
   readonly start?: Partial<EngineStart>;
 }
 
-/** An entry as peers would send it. */
+/** Creates a command entry. */
 export function command(epoch: number, index: number, text = `${epoch}/${index}`): Entry {
   return { epoch, index, kind: EntryKind.command, data: new TextEncoder().encode(text) };
 }
@@ -42,7 +42,9 @@ export function membershipEntry(epoch: number, index: number, membership: Member
   };
 }
 
-/** Member 1 with peers; knows who is a voter from entry 1, unless it joins with nothing (`voters: []`). */
+/**
+ * Runs member 1 in isolation. Entry 1 holds the membership, unless the member joins with an empty log (`voters: []`).
+ */
 export class RaftHarness {
   readonly engine: Raft;
   now = 1000;
@@ -60,7 +62,7 @@ export class RaftHarness {
     this.engine = new Raft(options, start, this.now);
   }
 
-  /** Feeds an input and takes the effects. */
+  /** Steps the engine with `input` and returns its effects. */
   step(input: Input): HarnessEffects {
     this.engine.step(input, this.now);
     return this.take();
@@ -79,7 +81,7 @@ export class RaftHarness {
     return this.step({ type: "message", from, bytes: joined(pieces) });
   }
 
-  /** Everything written so far is on disk. */
+  /** Reports all writes so far as durable. */
   sync(): HarnessEffects {
     return this.step({ type: "durable", write: this.#write });
   }
@@ -89,7 +91,7 @@ export class RaftHarness {
     return this.step({ type: "tick" });
   }
 
-  /** Lets time pass in small ticks until the member stands for (pre-)election. */
+  /** Advances time in small ticks until the member starts a pre-vote or an election. */
   timeOut(): HarnessEffects {
     for (let i = 0; i < 200; i++) {
       const effects = this.tick(25);
@@ -98,7 +100,9 @@ export class RaftHarness {
     throw new Error("the member did not start an election");
   }
 
-  /** Time out and win the pre-vote: the effects in which it asks for votes. */
+  /**
+   * Times out and wins the pre-vote with the votes of `supporters`. Returns the effects that contain the vote requests.
+   */
   campaign(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
     let effects = this.timeOut();
     for (const from of supporters) {
@@ -109,7 +113,7 @@ export class RaftHarness {
     return effects;
   }
 
-  /** Becomes leader with the votes of these peers; the effects of the moment it wins. */
+  /** Becomes leader with the votes of `supporters`. Returns the effects of the winning step. */
   lead(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
     this.campaign(supporters);
     this.sync();
@@ -121,13 +125,13 @@ export class RaftHarness {
     throw new Error(`${this.engine.status.role} after all votes`);
   }
 
-  /** A peer acknowledges everything up to `index`. */
+  /** Delivers a peer's acknowledgement of all entries up to `index`. */
   ack(from: MemberId, index: number, envelope: Partial<Envelope> = {}): HarnessEffects {
     const rest = { session: this.session(from), hintIndex: 0, hintEpoch: 0, lastIndex: index };
     return this.receive(from, { type: "appendResponse", ok: true, index, ...rest }, envelope);
   }
 
-  /** Leads and has committed an entry of its epoch. */
+  /** Becomes leader and commits an entry of the new epoch. */
   settle(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
     this.lead(supporters);
     const { lastIndex } = this.engine.status;
@@ -137,7 +141,7 @@ export class RaftHarness {
     return effects;
   }
 
-  /** The session this leader is in with a peer, as its last message said; tests that restart peers set it. */
+  /** The session number that `ack` uses for each peer (default 1). Tests that restart a peer must update it. */
   readonly sessions: Map<MemberId, number> = new Map();
   session(peer: MemberId): number {
     return this.sessions.get(peer) ?? 1;
@@ -148,7 +152,7 @@ export class RaftHarness {
     return this.step({ type: "propose", id: 1, epoch, data: new TextEncoder().encode(text) });
   }
 
-  /** An append of leader `from` in `epoch`. */
+  /** Delivers an append from `from`, the leader of `epoch`. */
   append(
     from: MemberId,
     epoch: number,
@@ -164,7 +168,7 @@ export class RaftHarness {
   }
 }
 
-/** The messages of one type among those sent, typed. */
+/** Filters sent messages by type, and narrows their TypeScript type. */
 export function ofType<T extends Message["type"]>(
   sent: readonly Sent[],
   type: T,

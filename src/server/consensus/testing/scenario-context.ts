@@ -1,4 +1,6 @@
-/** What the schedules of a swarm share: the cluster, the seed's chance, and the small acts that they are made of. */
+/**
+ * State and helpers shared by the fault schedules of a swarm run: the cluster, the seeded PRNG, and the basic actions.
+ */
 import type { MemberId } from "../../../environment.ts";
 import type { SeededRandom } from "../random.ts";
 import type { Cluster } from "./cluster.ts";
@@ -7,9 +9,9 @@ export class ScenarioContext {
   readonly cluster: Cluster;
   readonly random: SeededRandom;
   readonly ids: readonly MemberId[];
-  /** How far a clock's rate may be from 1. */
+  /** The maximum deviation of a clock's rate from 1. */
   readonly clockDrift: number;
-  /** At most one member at a time has lost what it acknowledged. */
+  /** The member that has lost acknowledged entries, if any. At most one member is damaged at a time. */
   #damaged: MemberId | null = null;
   #nextValue = 1;
 
@@ -32,7 +34,7 @@ export class ScenarioContext {
     return list.filter(() => this.random.chance(probability));
   }
 
-  /** The leader, if its process runs: 0n if there is none that could act. */
+  /** Returns the leader, or 0n if there is none or it is paused. */
   actingLeader(): MemberId {
     const { leader } = this.cluster;
     return leader === 0n || this.cluster.member(leader).paused ? 0n : leader;
@@ -47,7 +49,7 @@ export class ScenarioContext {
     return this.ids.filter((other) => other !== id);
   }
 
-  /** A command of this size or, by the seed, of any; each is another. */
+  /** Proposes a unique command with `bytes` bytes of padding (random by default). */
   propose(
     id: MemberId,
     bytes: number = this.random.chance(0.1) ? this.random.below(1500) : this.random.below(40),
@@ -57,14 +59,14 @@ export class ScenarioContext {
     this.cluster.propose(id, data);
   }
 
-  /** Everybody who believes to lead is asked. */
+  /** Sends a read to every running member that considers itself the leader. */
   readFromLeaders(): void {
     for (const id of this.ids) {
       if (this.isRunning(id) && this.cluster.engine(id).status.role === "leader") this.cluster.read(id);
     }
   }
 
-  /** Time passes in small steps, in which `act` happens. */
+  /** Runs for `totalMs` in random steps that average `stepMs`, and calls `act` before each step. */
   inSteps(totalMs: number, stepMs: number, act: () => void): void {
     const end = this.cluster.time + totalMs;
     while (this.cluster.time < end) {
@@ -73,14 +75,17 @@ export class ScenarioContext {
     }
   }
 
-  /** Time passes event by event, until `condition` holds or it is over. */
+  /** Runs event by event until `condition` holds. Returns false if it does not hold within `withinMs`. */
   waitFor(condition: () => boolean, withinMs: number): boolean {
     const end = this.cluster.time + withinMs;
     while (!condition()) if (!this.cluster.advance(end)) return false;
     return true;
   }
 
-  /** A leader that everybody hears, on sound disks, if there is one within a while; 0n otherwise. */
+  /**
+   * Repairs all links, members and disks, and waits up to 4 s for a settled leader. Returns the leader, or 0n if there
+   * is none.
+   */
   stabilize(): MemberId {
     const { cluster } = this;
     cluster.heal();
@@ -94,7 +99,7 @@ export class ScenarioContext {
       const { leader } = cluster;
       return leader !== 0n && cluster.engine(leader).status.settled;
     }, 4_000);
-    // Long enough for a round of heartbeats, so that a lease is held.
+    // Run for a random time, usually long enough for a heartbeat round to establish a lease.
     cluster.run(this.random.between(0, 400));
     return this.actingLeader();
   }
@@ -105,8 +110,8 @@ export class ScenarioContext {
   }
 
   /**
-   * A member crashes and loses the last writes of its log, acknowledged or not, and its storage notices. It starts again.
-   * Does nothing while another is damaged.
+   * Crashes a member, discards a random suffix of its log (acknowledged or not), and restarts it as untrusted. Does
+   * nothing while another member is damaged.
    */
   damage(id: MemberId): void {
     const { cluster, random } = this;
@@ -115,7 +120,8 @@ export class ScenarioContext {
     cluster.crash(id, "some");
     const { disk } = member;
     const lost = random.below(disk.entries.length + 1);
-    // What replaced entries may be among what is lost: they are found again, and the engine's state is newer than they.
+    // The lost writes may include a truncation. The replaced entries then reappear, and the hard state is newer than
+    // the log.
     if (disk.beforeTruncation !== null && lost % 3 === 0) disk.entries = [...disk.beforeTruncation];
     else disk.entries.splice(disk.entries.length - lost, lost);
     disk.untrusted = true;
@@ -124,7 +130,7 @@ export class ScenarioContext {
     cluster.start(id);
   }
 
-  /** Another may be damaged once this one is believed again for good: when its disk knows it. */
+  /** Allows another member to be damaged, once the damaged member is trusted again and has persisted that. */
   endDamage(): void {
     if (this.#damaged === null) return;
     const { engine, disk } = this.cluster.member(this.#damaged);

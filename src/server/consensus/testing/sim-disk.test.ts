@@ -5,7 +5,7 @@ import { command } from "./raft-harness.ts";
 import { SimDisk } from "./sim-disk.ts";
 
 describe("a simulated disk", () => {
-  it("keeps what a snapshot covers until the writes that replace what lies behind it are done", () => {
+  it("keeps the entries that a snapshot covers until in-flight writes that replace later entries have completed", () => {
     const disk = new SimDisk();
     const wrong = [1, 2, 3].map((index) => command(1, index));
     disk.begin({ number: 1, snapshot: null, truncateFrom: null, entries: wrong, state: null });

@@ -1,12 +1,12 @@
 /**
- * A simulated disk of one member: writes complete late and in order; a crash loses what was not synced, except for a
- * prefix that happened to get there.
+ * The simulated disk of one member. Writes complete asynchronously and in order. A crash loses the unsynced writes,
+ * except for a prefix that happened to reach the disk.
  *
- * Snapshots are files of their own, durable when said so; opening sorts out what belongs together as a storage must.
+ * Snapshots are separate files, durable once published. Like real storage, `open` reconciles the log with the snapshot.
  */
 import type { EngineStart, Entry, SnapshotMeta, Write } from "../engine.ts";
 
-/** A state machine's state in a file: its hash stands for the state. */
+/** A snapshot file. The hash represents the state machine's state. */
 export interface SnapshotFile {
   readonly meta: SnapshotMeta;
   readonly hash: number;
@@ -15,13 +15,13 @@ export interface SnapshotFile {
 export class SimDisk {
   state: Uint8Array | null = null;
   snapshot: SnapshotFile | null = null;
-  /** The log as far as it is durable; contiguous, beginning anywhere. */
+  /** The durable log. It is contiguous and may start at any index. */
   entries: Entry[] = [];
-  /** Handed over, not durable yet; in order. */
+  /** Writes that were submitted but are not yet durable, in order. */
   inFlight: Write[] = [];
-  /** Acknowledged entries got lost and the storage knows it. */
+  /** True if storage has detected that acknowledged entries were lost. */
   untrusted = false;
-  /** The log before entries of it were last replaced by others; null: none were. */
+  /** The log as it was before the last truncation, or null if it was never truncated. */
   beforeTruncation: readonly Entry[] | null = null;
   #release: { readonly index: number; readonly after: number } | null = null;
 
@@ -57,21 +57,21 @@ export class SimDisk {
     if (write.state !== null) this.state = write.state;
   }
 
-  /** The power fails: the first `survivors` of the writes under way made it. */
+  /** Simulates a power failure in which only the first `survivors` in-flight writes reach the disk. */
   crash(survivors: number): void {
     for (const write of this.inFlight.slice(0, survivors)) this.#perform(write);
     this.inFlight = [];
     this.#release = null;
   }
 
-  /** A snapshot is written and synced. */
+  /** Stores a snapshot durably, unless the current one is at least as recent. */
   publish(file: SnapshotFile): void {
     if (this.snapshot === null || file.meta.index > this.snapshot.meta.index) this.snapshot = file;
   }
 
   /**
-   * Segments up to `index` are removed, once all writes under way are done: one of them may replace the very entries that
-   * would be left alone behind the snapshot.
+   * Removes the entries up to `index` once all in-flight writes have completed. One of those writes may replace the
+   * entries after the snapshot, which would otherwise look like a valid continuation of it after a crash.
    */
   release(index: number): void {
     this.#release = { index, after: this.inFlight.at(-1)?.number ?? 0 };
@@ -89,7 +89,7 @@ export class SimDisk {
     this.entries.splice(0, drop);
   }
 
-  /** Whether an entry, or a snapshot that covers it, would be found after a crash now. */
+  /** Returns true if the entry, or a snapshot that covers it, would survive a crash at this point. */
   holds(index: number, epoch: number): boolean {
     if (this.snapshot !== null && this.snapshot.meta.index >= index) return true;
     const first = this.entries[0]?.index ?? 0;

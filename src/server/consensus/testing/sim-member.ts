@@ -1,4 +1,7 @@
-/** One member of a simulated cluster: an engine, its disk, a trivial state machine, and what waits for the disk. */
+/**
+ * One member of a simulated cluster: an engine, its disk, a trivial state machine, and the messages held until a write
+ * is durable.
+ */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Engine, EngineFactory, EngineOptions, Input, Outbound, SnapshotMeta } from "../engine.ts";
 import { EntryKind } from "../engine.ts";
@@ -6,9 +9,9 @@ import { decodeMembershipEntry, emptyMembership, type Membership } from "../memb
 import { SimDisk } from "./sim-disk.ts";
 
 export interface MemberEvents {
-  /** After each drain. */
+  /** Called after each `drain` with the engine's effects. */
   effects(member: SimMember, effects: Effects): void;
-  /** A message may leave now. */
+  /** Called when a message is ready to be sent. */
   send(member: SimMember, message: Outbound): void;
 }
 
@@ -16,12 +19,12 @@ export class SimMember {
   readonly id: MemberId;
   readonly disk: SimDisk = new SimDisk();
   engine: Engine | null = null;
-  /** Counts lives: what was scheduled for an earlier one is void. */
+  /** Incremented on every start. Events scheduled for an earlier incarnation are ignored. */
   incarnation = 0;
-  /** This member's clock runs at `rate` of the true time, from `offset` on. */
+  /** This member's clock reads `offset + trueTime * rate`. */
   rate = 1;
   offset = 0;
-  /** Inputs wait while the process is stopped. */
+  /** While the process is paused, its inputs are queued in `waiting`. */
   paused = false;
   waiting: Input[] = [];
   /** Applied state. */
@@ -29,9 +32,9 @@ export class SimMember {
   appliedEpoch = 0;
   hash = 0;
   membership: Membership = emptyMembership;
-  /** The state a received snapshot would bring, by its index. */
+  /** The state hash of each received snapshot, by index. */
   readonly received: Map<number, number> = new Map();
-  /** How long writes take, in true ms; Infinity: the disk hangs. */
+  /** Write latency in ms of true time. Infinity simulates a stalled disk. */
   diskDelayMs = 1;
   #held: Outbound[] = [];
   #durable = 0;
@@ -48,7 +51,7 @@ export class SimMember {
     return this.offset + trueTime * this.rate;
   }
 
-  /** From now on the clock runs at another rate; it does not jump. */
+  /** Changes the clock's rate without making the clock jump. */
   setRate(rate: number, trueTime: number): void {
     this.offset += (this.rate - rate) * trueTime;
     this.rate = rate;
@@ -74,7 +77,7 @@ export class SimMember {
     this.disk.crash(survivors);
   }
 
-  /** Feeds one input and carries out what follows from it. */
+  /** Steps the engine with one input and executes the resulting effects. */
   feed(input: Input, trueTime: number, events: MemberEvents): void {
     if (this.engine === null) return;
     if (this.paused) {
@@ -112,7 +115,7 @@ export class SimMember {
     }
   }
 
-  /** Follows the memberships that the log brings, as a snapshot's header needs them. */
+  /** Records an applied entry. Tracks the membership too, because snapshot metadata needs it. */
   noteApplied(index: number, epoch: number, kind: EntryKind, data: Uint8Array, hash: number): void {
     this.applied = index;
     this.appliedEpoch = epoch;
@@ -120,7 +123,7 @@ export class SimMember {
     if (kind === EntryKind.membership) this.membership = decodeMembershipEntry(data).membership;
   }
 
-  /** The state becomes that of a received snapshot. */
+  /** Replaces the applied state with that of a received snapshot. */
   install({ index, epoch, membership }: SnapshotMeta): void {
     this.applied = index;
     this.appliedEpoch = epoch;

@@ -1,6 +1,6 @@
 /**
- * The links of a simulated cluster: messages are lost, doubled, delayed and so reordered as the faults say; links are
- * cut one way or both.
+ * The network of a simulated cluster. Messages are dropped, duplicated, delayed and reordered according to
+ * `NetworkFaults`. Links can be cut in one or both directions.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { InspectedMessage } from "../inspect.ts";
@@ -9,7 +9,7 @@ import type { SeededRandom } from "../random.ts";
 export interface NetworkFaults {
   lossRate: number;
   duplicateRate: number;
-  /** Delay of a message, drawn evenly between these; overlapping draws reorder. */
+  /** Each message's delay is drawn uniformly between `minDelayMs` and `maxDelayMs`, which can reorder messages. */
   minDelayMs: number;
   maxDelayMs: number;
 }
@@ -19,11 +19,11 @@ export class SimNetwork implements NetworkFaults {
   duplicateRate = 0;
   minDelayMs = 1;
   maxDelayMs = 1;
-  /** Links cut, one way: `from>to`. */
+  /** The links that are cut, one direction each, as `from>to`. */
   readonly cut: Set<string> = new Set();
-  /** Sees each message before it is sent; false drops it. */
+  /** Called before each message is sent. Return false to drop the message. */
   filter: (from: MemberId, to: MemberId, message: InspectedMessage, bytes: Uint8Array) => boolean = () => true;
-  /** Holds single messages up, by sender, receiver and kind; ms on top of the drawn delay. */
+  /** Returns an extra delay in ms for a message, which is added to the random delay. */
   extraDelayMs: (from: MemberId, to: MemberId, message: InspectedMessage) => number = () => 0;
   readonly #random: SeededRandom;
   readonly #after: (ms: number, run: () => void) => void;
@@ -46,7 +46,7 @@ export class SimNetwork implements NetworkFaults {
     this.cutOneWay(b, a);
   }
 
-  /** Sends a message; what is on its way when a link is cut is lost with it. */
+  /** Sends a message. It is lost if the link is cut when it is due to arrive. */
   send(from: MemberId, to: MemberId, message: InspectedMessage | null, bytes: Uint8Array, arrive: () => void): void {
     if (message !== null && !this.filter(from, to, message, bytes)) return;
     const extraMs = message === null ? 0 : this.extraDelayMs(from, to, message);

@@ -1,12 +1,12 @@
 /**
- * What a seed's life is to be like. Which faults occur, and how often, is itself drawn from the seed (swarm testing): a
- * run without crashes reaches states that a run with all faults at once never sees.
+ * The configuration of one swarm run. The seed also determines which faults are enabled and how often they occur (swarm
+ * testing), because a run without crashes reaches states that a run with every fault enabled never does.
  */
 import { faultTolerance } from "../invariant-checks/quorum.ts";
 import { SeededRandom } from "../random.ts";
 import { type TargetedScenarioName, targetedScenarioNames } from "./targeted.ts";
 
-/** What a seed drew. */
+/** The parameters generated from a seed. */
 export interface SwarmPlan {
   readonly seed: number;
   readonly members: number;
@@ -27,10 +27,10 @@ export interface SwarmPlan {
   readonly reportLinks: boolean;
   readonly snapshotEvery: number;
   readonly steps: number;
-  /** Schedules with an intention, and how likely one of them is in a step. */
+  /** The enabled targeted scenarios, and the probability of running one in a step. */
   readonly targetedScenarios: readonly TargetedScenarioName[];
   readonly targetedRate: number;
-  /** Of a protocol that can: how many must have an entry on disk to commit it; null: a majority. */
+  /** The phase 2 (commit) quorum size, for protocols with flexible quorums. Null means a majority. */
   readonly phase2: number | null;
 }
 
@@ -72,11 +72,11 @@ export function drawPlan(seed: number): SwarmPlan {
   };
 }
 
-/** Of its own stream: who has no choice of quorums draws the rest as if there was none. */
+/** Uses a separate random stream, so that the quorum size does not affect the rest of the plan. */
 function drawPhase2(seed: number, members: number, damage: boolean): number | null {
   const random = new SeededRandom(seed ^ 0x71756f72);
   if (!random.chance(0.3)) return null;
   const size = 1 + random.below(members);
-  // With one damaged the others must be able to bring it back.
+  // With disk damage enabled, the quorums must tolerate at least one faulty member.
   return damage && faultTolerance(members, { flexibleQuorum: { phase2: size } }) < 1 ? null : size;
 }

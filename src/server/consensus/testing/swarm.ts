@@ -1,6 +1,7 @@
 /**
- * A random life of a cluster from one seed: faults of every kind while clients write, read and reconfigure, with the
- * safety properties looking on; then the faults end and everything must come together within a bounded time.
+ * Runs a randomized cluster simulation from one seed. Faults are injected while clients write, read and reconfigure,
+ * and the safety properties are checked throughout. Then the faults stop, and the cluster must converge within a
+ * bounded time.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { EngineKind } from "../engines.ts";
@@ -14,7 +15,7 @@ import { runTargetedScenario } from "./targeted.ts";
 
 export { drawPlan } from "./swarm-plan.ts";
 
-/** What a run came to, for a summary. */
+/** Summary statistics of a run. */
 export interface SwarmResult {
   readonly plan: SwarmPlan;
   readonly committed: number;
@@ -22,7 +23,7 @@ export interface SwarmResult {
   readonly epoch: number;
 }
 
-/** Runs the seed's life. Throws what the properties, the engines' assertions or the liveness phase find. */
+/** Runs the plan. Throws if a safety property, an engine assertion or the liveness check fails. */
 export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
   const ids = Array.from({ length: plan.members + plan.joiners }, (_, i) => BigInt(i + 1));
   const random = new SeededRandom(plan.seed);
@@ -33,7 +34,7 @@ export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
     engine: {
       leaseReads: plan.leaseReads,
       clockDriftMs: plan.clockDriftMs,
-      // Every other seed tells of commits late, up to 40 ms.
+      // Odd seeds delay commit notifications by up to 40 ms.
       commitNoticeMs: plan.seed % 2 === 0 ? 0 : plan.seed % 41,
       flexibleQuorum: protocol.flexibleQuorums === true && plan.phase2 !== null ? { phase2: plan.phase2 } : null,
     },
@@ -87,7 +88,7 @@ class Swarm {
     }
   }
 
-  /** One thing happens, then some time passes. */
+  /** Runs one step: client requests, possibly a targeted scenario and a fault, and then advances the clock. */
   step(): void {
     const random = this.#random;
     const { targetedScenarios, targetedRate } = this.#plan;
@@ -135,7 +136,7 @@ class Swarm {
         for (const b of this.#ids) if (random.chance(0.5)) cluster.cutBetween(a, b);
       }
     } else {
-      // One way only.
+      // Asymmetric partition: cut links in one direction only.
       const a = this.#context.randomMember();
       for (const b of this.#ids)
         if (random.chance(0.6)) cluster.network.cut.add(kind === 2 ? `${a}>${b}` : `${b}>${a}`);

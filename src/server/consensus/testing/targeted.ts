@@ -1,6 +1,6 @@
 /**
- * Schedules with an intention: each brings about, with what chance adds, a situation that known bugs needed and that
- * random faults reach too seldom.
+ * Targeted fault scenarios. Each sets up, with random variations, a situation that triggered known bugs and that purely
+ * random faults rarely reach.
  */
 
 import type { ScenarioContext } from "./scenario-context.ts";
@@ -42,7 +42,7 @@ const scenarios: { readonly [name in TargetedScenarioName]: (context: ScenarioCo
 
 export const targetedScenarioNames: readonly TargetedScenarioName[] = Object.keys(scenarios) as TargetedScenarioName[];
 
-/** Runs one. It may leave links cut and members down, but holds up and filters no messages any more. */
+/** Runs one scenario. It may leave links cut and members down, but its message delays and filters are removed. */
 export function runTargetedScenario(name: TargetedScenarioName, context: ScenarioContext): void {
   const { network } = context.cluster;
   scenarios[name](context);

@@ -1,7 +1,10 @@
 import type { AcceptedEpochs } from "../engine-kind.ts";
 import { decodeHardState, noHardState } from "./hard-state.ts";
 
-/** The whole log is the history of the leader of `currentEpoch`, even before that leader adds an entry. */
+/**
+ * Treats the whole uncommitted log as accepted in `currentEpoch`, even before that epoch's leader appends an entry.
+ * Committed entries rank above every epoch.
+ */
 export const acceptedEpochs: AcceptedEpochs = (bytes, last) => {
   const saved = bytes === null ? noHardState : decodeHardState(bytes);
   const { commit, currentEpoch } = saved.untrusted ? noHardState : saved;

@@ -1,4 +1,7 @@
-/** What follows at the end of a step, whatever the step was: from votes, from a commit, while handing over, at an epoch's end. */
+/**
+ * Follow-up work after every step: starts discovery after a won election, reacts to a new commit index, continues a
+ * leadership transfer and ends an exhausted epoch.
+ */
 
 import { continueChange } from "../common/joint-consensus.ts";
 import { releaseParkedReads } from "../common/reads.ts";
@@ -32,8 +35,8 @@ function afterCommit(s: ZabState, lead: Leadership, before: number): void {
 }
 
 /**
- * The epoch's counter is used up (ZOOKEEPER-1277): prepares the next epoch. Its own followers are free to help it. What it
- * proposed last is in its history and is committed with it.
+ * Prepares the next epoch when the zxid counter is exhausted (ZOOKEEPER-1277). The leader's own followers may accept
+ * the new epoch immediately. Its last proposals are part of its history and are committed with that history.
  */
 function endEpoch(s: ZabState): void {
   startDiscovery(s, s.epoch + 1, false, `the ${s.limits.entriesPerEpoch} entries of epoch ${s.epoch} are used up`);

@@ -19,7 +19,7 @@ const ping = (harness: ZabHarness, rest: Partial<Ping>): Ping => ({
   ...rest,
 });
 
-/** Member 1 follows 2 in epoch 2, and has adopted its history of one entry. */
+/** Returns member 1 as a follower of member 2 in epoch 2, with an adopted history of one entry. */
 function follower(): ZabHarness {
   const harness = new ZabHarness();
   harness.invite(2n, 2, { leads: true });
@@ -29,7 +29,7 @@ function follower(): ZabHarness {
 }
 
 describe("a leader", () => {
-  it("commits its history when a quorum has adopted it, and before its own first entry", () => {
+  it("commits its history once a quorum has adopted it, before committing its own first entry", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
     harness.take();
     const effects = harness.lead();
@@ -38,7 +38,7 @@ describe("a leader", () => {
     assert.deepEqual(harness.engine.entryAt(4)?.epoch, 2);
   });
 
-  it("commits in order what a quorum has on disk, itself only when it has", () => {
+  it("commits entries in order once they are durable on a quorum, counting itself only after its own sync", () => {
     const harness = new ZabHarness({ voters: [1n, 2n, 3n] });
     harness.settle();
     harness.propose("a");
@@ -47,7 +47,7 @@ describe("a leader", () => {
     assert.deepEqual(indexes(harness.sync()), [3, 4]);
   });
 
-  it("does not count acknowledgements of who has not adopted the epoch", () => {
+  it("does not count acknowledgements from a follower that has not adopted the epoch", () => {
     const harness = new ZabHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
     harness.settle([2n, 3n]);
     const late = { epoch: 1, last: { epoch: 1, index: 1 } };
@@ -59,7 +59,7 @@ describe("a leader", () => {
     assert.deepEqual(indexes(harness.ack(4n, 3)), [3]);
   });
 
-  it("sends proposals to all who acknowledged the epoch, commits to those who adopted it", () => {
+  it("sends proposals to followers that acknowledged the epoch, and commits only to those that adopted it", () => {
     const harness = new ZabHarness();
     harness.settle([2n]);
     harness.accept(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });
@@ -72,12 +72,12 @@ describe("a leader", () => {
     harness.sync();
     const commitPings = ofType(harness.ack(2n, 3).sent, "ping").map(({ to, message }) => [to, message.commitIndex]);
     assert.deepEqual(commitPings, [[2n, 3]]);
-    // UPTODATE: the newest commit, not the one of the history.
+    // UPTODATE carries the latest commit index, not the end of the synchronised history.
     const late = ofType(harness.ack(3n, 3).sent, "ping").map(({ to, message }) => [to, message.commitIndex]);
     assert.deepEqual(late, [[3n, 3]]);
   });
 
-  it("informs learners of what is committed only", () => {
+  it("sends only committed entries to learners", () => {
     const harness = new ZabHarness({ voters: [1n, 2n], learners: [4n] });
     harness.settle();
     harness.accept(4n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });
@@ -89,7 +89,7 @@ describe("a leader", () => {
     assert.deepEqual([inform?.to, inform?.message.entries.length, inform?.message.commit], [4n, 1, 3]);
   });
 
-  it("begins a session anew from what the peer has when something is missing", () => {
+  it("starts a new session from the follower's last entry when the follower reports a gap", () => {
     const harness = new ZabHarness();
     harness.settle();
     const session = harness.session(2n);
@@ -102,7 +102,7 @@ describe("a leader", () => {
     assert.equal(harness.engine.status.role, "leader");
   });
 
-  it("drops what claims more than was sent, or is of another session", () => {
+  it("drops an acknowledgement of unsent entries or from another session", () => {
     const harness = new ZabHarness();
     harness.settle();
     const before = harness.engine.status.droppedMessages;
@@ -115,14 +115,14 @@ describe("a leader", () => {
 });
 
 describe("a follower", () => {
-  it("acknowledges once a turn, when everything it speaks of is on disk", () => {
+  it("holds its acknowledgement until the acknowledged entries are durable", () => {
     const harness = follower();
     const { sent, write } = harness.stream(2n, 2, { counter: 1, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] });
     const [ack] = ofType(sent, "ack");
     assert.deepEqual([ack?.message.position.index, ack?.message.adopted, ack?.after], [2, true, write?.number]);
   });
 
-  it("ignores a doubled proposal, but says again what it has", () => {
+  it("acknowledges a duplicate proposal again without writing it", () => {
     const harness = follower();
     const message = { counter: 1, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] };
     harness.stream(2n, 2, message);
@@ -132,7 +132,7 @@ describe("a follower", () => {
     assert.equal(ofType(sent, "ack")[0]?.message.position.index, 2);
   });
 
-  it("asks for a new session on a gap, once, and takes nothing of the old one any more", () => {
+  it("requests a new session once after a gap, and ignores the rest of the old session", () => {
     const harness = follower();
     const gap = harness.stream(2n, 2, { counter: 2, prevIndex: 2, prevEpoch: 2, entries: [command(2, 3)] });
     const [rejection] = ofType(gap.sent, "ack");
@@ -145,7 +145,7 @@ describe("a follower", () => {
     assert.equal(harness.engine.status.lastIndex, 2);
   });
 
-  it("finds out by a ping that the end of the stream got lost", () => {
+  it("detects from a ping that the last messages of the stream were lost", () => {
     const harness = follower();
     const { sent } = harness.receive(2n, ping(harness, { expectedCount: 2 }), { epoch: 2, leads: true });
     assert.equal(ofType(sent, "ack")[0]?.message.ok, false);
@@ -154,7 +154,7 @@ describe("a follower", () => {
     assert.equal(ofType(response.sent, "ack")[0]?.message.ok, true, "only the acknowledgement was lost");
   });
 
-  it("commits what a ping names only if it is the entry it holds", () => {
+  it("advances the commit index from a ping only if its own entry at that index has the same epoch", () => {
     const harness = follower();
     harness.stream(2n, 2, { counter: 1, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] });
     const receivePing = (commitEpoch: number): HarnessEffects =>
@@ -170,7 +170,7 @@ describe("a follower", () => {
     assert.deepEqual(indexes(harness.stream(2n, 2, stream)), []);
   });
 
-  it("drops what follows NEWLEADER's history, and nothing that agrees with it", () => {
+  it("on NEWLEADER, truncates entries beyond the leader's history and keeps the matching ones", () => {
     const harness = new ZabHarness({ epochs: [1, 1, 1] });
     harness.invite(2n, 2);
     const entries = [command(1, 2), command(1, 3)];
@@ -178,7 +178,7 @@ describe("a follower", () => {
     assert.deepEqual([write?.truncateFrom, write?.entries.length], [4, 0]);
   });
 
-  it("never touches what is committed, whatever it is told", () => {
+  it("refuses to overwrite or truncate committed entries, and logs a warning", () => {
     const harness = new ZabHarness({ epochs: [1, 1], state: { commit: 3 } });
     harness.take();
     harness.invite(2n, 2);
@@ -194,7 +194,7 @@ describe("a follower", () => {
     assert.equal(harness.engine.status.lastIndex, 3);
   });
 
-  it("follows the memberships of its log, also back", () => {
+  it("applies a membership entry on append and reverts it on truncation", () => {
     const harness = new ZabHarness();
     const joint = createMembership([1n, 2n, 3n, 4n]);
     harness.invite(2n, 2);
@@ -205,7 +205,7 @@ describe("a follower", () => {
     assert.equal(harness.engine.status.membership.voters.length, 3);
   });
 
-  it("takes no message that is meant for a former life of it", () => {
+  it("ignores a proposal addressed to a previous incarnation and sends FOLLOWERINFO", () => {
     const harness = follower();
     const old = { session: 9, counter: 0, prevIndex: 1, prevEpoch: 1, toIncarnation: 1, leads: true };
     const { sent } = harness.stream(2n, 2, old);

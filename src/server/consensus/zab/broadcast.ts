@@ -1,10 +1,14 @@
 /**
- * Phase 3: PROPOSE, ACK, COMMIT, in the order of the log. A follower's half of synchronisation is the same stream.
+ * Phase 3, broadcast: PROPOSE, ACK and COMMIT, in log order. The follower's side of synchronisation uses the same
+ * stream.
  *
- * A leader's own disk works while the messages are on their way; it counts itself only as far as its own log is durable.
- * Messages are made once a turn, so that what arrived together travels together. Proposals go to everybody who has
- * acknowledged the epoch, commits only to those who have adopted it (the first finding of the specification project):
- * a late member has all that is proposed behind its NEWLEADER when it hears what is committed.
+ * The leader writes to its own disk while the proposals are in flight, and counts itself towards the quorum only up to
+ * its durable index. Messages are built once per event-loop iteration, so proposals that arrive together are sent
+ * together.
+ *
+ * Proposals go to every member that has acknowledged the epoch, but commits go only to members that have adopted it
+ * (the first issue found by ZooKeeper's TLA+ specification project). A late joiner is therefore sent every proposal
+ * after its NEWLEADER before it learns of the commit.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -34,7 +38,7 @@ export function onAck(s: ZabState, from: MemberId, envelope: Envelope, m: Ack): 
     restartSession(s, lead, p, m.position);
     return true;
   }
-  // Nobody can hold more of this leader's log than it was sent.
+  // A follower cannot acknowledge entries that it has not been sent.
   if (m.position.index >= p.next) return false;
   const advanced = p.acknowledged(m.position.index);
   if (p.lostData && p.match >= p.matchBefore) {
@@ -75,10 +79,12 @@ export function onPropose(s: ZabState, from: MemberId, envelope: Envelope, m: Pr
   }
 }
 
-/** A session begins: does this log hold what it is to go on from? */
+/**
+ * Handles the first message of a session. Requests a new session if the log lacks the entry that precedes the message.
+ */
 function onFirstPropose(s: ZabState, from: MemberId, m: Propose): boolean {
   const known = s.log.epochAt(m.prevIndex);
-  // What is committed here is in every leader's history, also where it is forgotten.
+  // A compacted entry matches if it is committed, because every leader's history contains all committed entries.
   const holds = known === null ? m.prevIndex <= s.commit : known === m.prevEpoch;
   s.stream = { session: m.session, expected: 0, match: m.prevIndex, broken: !holds };
   if (holds) return onNextPropose(s, from, s.stream, m);
@@ -87,7 +93,10 @@ function onFirstPropose(s: ZabState, from: MemberId, m: Propose): boolean {
   return true;
 }
 
-/** The stream's next message. */
+/**
+ * Appends the stream's next message and acknowledges it. Returns false, and marks the stream broken, if the message is
+ * invalid.
+ */
 function onNextPropose(s: ZabState, from: MemberId, stream: Stream, m: Propose): boolean {
   if (m.prevIndex !== stream.match || conflictsWithCommitted(s, from, m)) {
     stream.broken = true;
@@ -103,7 +112,10 @@ function onNextPropose(s: ZabState, from: MemberId, stream: Stream, m: Propose):
   return true;
 }
 
-/** Whether the message would change what is committed here, which is never touched. No sound leader says such a thing. */
+/**
+ * Returns true, and logs a warning, if the message would overwrite or truncate committed entries. A correct leader
+ * never sends such a message.
+ */
 function conflictsWithCommitted(s: ZabState, from: MemberId, m: Propose): boolean {
   const last = m.prevIndex + m.entries.length;
   const at = Math.min(s.commit, last);
@@ -122,7 +134,10 @@ function conflictsWithCommitted(s: ZabState, from: MemberId, m: Propose): boolea
   return true;
 }
 
-/** One entry of the host's log. What is here already stays; what contradicts it goes, with all that follows (TRUNC). */
+/**
+ * Appends an entry from the leader, unless the log already has it. A conflicting entry and all later ones are truncated
+ * (TRUNC).
+ */
 function appendEntry(s: ZabState, entry: Entry): void {
   const { index, epoch, kind, data } = entry;
   if (index <= s.commit || s.log.epochAt(index) === epoch) return;
@@ -131,7 +146,7 @@ function appendEntry(s: ZabState, entry: Entry): void {
   if (kind === EntryKind.membership) s.memberships.append(index, decodeMembershipEntry(data).membership);
 }
 
-/** NEWLEADER: the host's history ends at `last`, and is this member's from now on. */
+/** Handles NEWLEADER: adopts the leader's history, which ends at `last`, and truncates any later entries. */
 function adopt(s: ZabState, last: number): void {
   if (s.log.lastIndex > last) truncateFrom(s, last + 1);
   if (s.currentEpoch === s.epoch) return;
@@ -140,7 +155,10 @@ function adopt(s: ZabState, last: number): void {
   s.notice("debug", `adopts epoch ${s.epoch} with its history up to ${last}`, { index: last });
 }
 
-/** A leader's history differs from here on: the only reason ever to drop entries (CCF#5674). */
+/**
+ * Truncates the log from `index`, where it diverges from the leader's history. This is the only valid reason to
+ * truncate (CCF#5674).
+ */
 function truncateFrom(s: ZabState, index: number): void {
   assert(index > s.commit, `entry ${index} is committed (up to ${s.commit}) and cannot be replaced`);
   s.notice("info", `drops ${s.log.lastIndex - index + 1} uncommitted entries from ${index} on`, { index });
@@ -149,12 +167,15 @@ function truncateFrom(s: ZabState, index: number): void {
   s.writes.truncated(index);
 }
 
-/** Something is missing: asks for a session that goes on from what is here. */
+/** Rejects the session and asks the leader for a new one that starts from `position`. */
 function requestNewSession(s: ZabState, to: MemberId, { session }: Stream, position: Position): void {
   s.send(to, { type: "ack", session, ok: false, adopted: false, position });
 }
 
-/** The host waits for acknowledgements, having sent `expect` messages in this session: gives them, or asks anew. */
+/**
+ * Handles a ping that reports `sentCount` messages sent in this session. Repeats the acknowledgement if all of them
+ * arrived, and otherwise requests a new session.
+ */
 export function resendAckOrResync(s: ZabState, from: MemberId, session: number, sentCount: number): void {
   const { stream } = s;
   if (stream !== null && stream.session > session) return;
@@ -166,7 +187,10 @@ export function resendAckOrResync(s: ZabState, from: MemberId, session: number, 
   requestNewSession(s, from, s.stream, s.history.last);
 }
 
-/** One acknowledgement a turn is enough: in a session the log only grows, so the highest index says all. */
+/**
+ * Queues an acknowledgement. One per event-loop iteration is enough, because the match index only grows within a
+ * session.
+ */
 function acknowledge(s: ZabState, to: MemberId): void {
   const { stream, ack } = s;
   if (stream === null || stream.broken) return;
@@ -174,7 +198,7 @@ function acknowledge(s: ZabState, to: MemberId): void {
   else s.ack = { to, session: stream.session, index: stream.match };
 }
 
-/** Sends the turn's acknowledgement, to leave once everything it speaks of is durable. */
+/** Sends the queued acknowledgement, which is held until the acknowledged entries are durable. */
 export function sendAcknowledgement(s: ZabState): void {
   const { ack } = s;
   if (ack === null) return;

@@ -5,8 +5,9 @@ import { quorumReached } from "../membership.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
 /**
- * Commits, in order, what a quorum holds durably. Only those count that have adopted the epoch, so that an entry of
- * an earlier epoch needs no proposal of this one above it: the electing order puts the current epoch before the log.
+ * Advances the commit index to the highest index that is durable on a quorum. Only members that have adopted the epoch
+ * count. Unlike in Raft, an entry of an earlier epoch can therefore commit without a later entry of this epoch, because
+ * elections compare the current epoch before the log.
  */
 export function maybeCommit(s: ZabState, lead: Leadership): void {
   const index = quorumReached(s.memberships.active, (id) => {

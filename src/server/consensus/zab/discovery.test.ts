@@ -4,7 +4,7 @@ import { decodeHardState } from "./hard-state.ts";
 import { ofType, ZabHarness } from "./testing/harness.ts";
 
 describe("a prospective leader", () => {
-  it("asks nobody before its own acceptance is on disk", () => {
+  it("holds LEADERINFO until its own acceptance of the epoch is durable", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
     const effects = harness.prepare();
     const invitations = ofType(effects.sent, "leaderInfo");
@@ -19,14 +19,14 @@ describe("a prospective leader", () => {
     assert.deepEqual([acceptedEpoch, acceptedFrom, currentEpoch], [2, 1n, 1]);
   });
 
-  it("prepares an epoch above all that its voters have accepted", () => {
+  it("prepares an epoch above the accepted epochs of all its voters", () => {
     const harness = new ZabHarness();
     harness.startElection();
     harness.vote(2n, 1n, harness.history, 1, { epoch: 41 });
     assert.deepEqual([harness.engine.status.role, harness.engine.status.epoch], ["candidate", 42]);
   });
 
-  it("synchronises when a quorum, itself on disk, has accepted", () => {
+  it("starts synchronisation once a quorum has accepted the epoch and its own acceptance is durable", () => {
     const harness = new ZabHarness({ epochs: [1] });
     const { history } = harness;
     harness.startElection();
@@ -40,7 +40,7 @@ describe("a prospective leader", () => {
     assert.equal(harness.engine.status.role, "candidate");
   });
 
-  it("gives up when somebody knows more, by epoch or by entries", () => {
+  it("gives up if a follower has a later current epoch or a longer log", () => {
     for (const laterHistory of [
       { epoch: 2, last: { epoch: 1, index: 1 } },
       { epoch: 1, last: { epoch: 1, index: 9 } },
@@ -52,7 +52,7 @@ describe("a prospective leader", () => {
     }
   });
 
-  it("gives up when a quorum refuses, and lets others stand for a while", () => {
+  it("gives up when a quorum refuses the epoch, and then does not vote for itself", () => {
     const harness = new ZabHarness();
     harness.prepare();
     for (const id of [2n, 3n]) harness.receive(id, { type: "followerInfo", session: 0, refuses: true });
@@ -61,7 +61,7 @@ describe("a prospective leader", () => {
     assert.equal(notification?.message.vote.leader, 0n);
   });
 
-  it("does not count an untrusted acceptance, nor one that says it does not count", () => {
+  it("does not count an ACKEPOCH from an untrusted member or with `counts` unset", () => {
     const harness = new ZabHarness();
     const { history } = harness;
     harness.prepare();
@@ -71,8 +71,8 @@ describe("a prospective leader", () => {
   });
 });
 
-describe("a member that is asked into an epoch", () => {
-  it("accepts it durably, with the name of who asks, before it says so", () => {
+describe("a member that receives LEADERINFO", () => {
+  it("persists the epoch and its proposer before sending ACKEPOCH", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
     const { sent, write } = harness.invite(2n, 5);
     const [ack] = ofType(sent, "ackEpoch");
@@ -83,7 +83,7 @@ describe("a member that is asked into an epoch", () => {
     assert.deepEqual([harness.engine.status.epoch, harness.engine.status.leader], [5, 0n]);
   });
 
-  it("accepts an epoch from one only, also after a restart, but says it to that one again", () => {
+  it("after a restart, acknowledges its accepted epoch to the original proposer and refuses a rival", () => {
     const state = { acceptedEpoch: 5, acceptedFrom: 2n, currentEpoch: 1 };
     const harness = new ZabHarness({ state });
     const rival = harness.invite(3n, 5).sent;
@@ -93,7 +93,7 @@ describe("a member that is asked into an epoch", () => {
     assert.equal(again[0]?.message.counts, true);
   });
 
-  it("takes part under a leader that is established without helping it", () => {
+  it("joins an established leader without counting towards its quorum", () => {
     const harness = new ZabHarness({ state: { acceptedEpoch: 5, acceptedFrom: 2n, currentEpoch: 1 } });
     const [ack] = ofType(harness.invite(3n, 5, { leads: true }).sent, "ackEpoch");
     assert.equal(ack?.message.counts, false);
@@ -103,7 +103,7 @@ describe("a member that is asked into an epoch", () => {
     assert.equal(decodeHardState(harness.state).acceptedFrom, 0n);
   });
 
-  it("refuses while its leader lives, unless that one wishes it", () => {
+  it("refuses a new epoch while its leader is alive, except for a leadership transfer", () => {
     const harness = new ZabHarness();
     harness.invite(2n, 2, { leads: true });
     const { sent } = harness.invite(3n, 3);
@@ -116,13 +116,13 @@ describe("a member that is asked into an epoch", () => {
     assert.equal(harness.engine.status.epoch, 3);
   });
 
-  it("accepts nothing while it is untrusted, except an established leader's", () => {
+  it("accepts an epoch only from an established leader while it is untrusted", () => {
     const harness = new ZabHarness({ start: { untrusted: true } });
     assert.equal(ofType(harness.invite(2n, 4).sent, "ackEpoch").length, 0);
     assert.equal(ofType(harness.invite(2n, 4, { leads: true }).sent, "ackEpoch")[0]?.message.counts, false);
   });
 
-  it("keeps its promise to a leader whatever becomes of the link, and over a restart", () => {
+  it("honours its lease promise after a link loss and after a restart", () => {
     const options = { leaseReads: true };
     const harness = new ZabHarness({ options, state: { promiseMs: 1000 } });
     harness.invite(2n, 2, { leads: true });
@@ -161,8 +161,8 @@ describe("a member that is asked into an epoch", () => {
   });
 });
 
-describe("a leader that hears of a later epoch", () => {
-  it("prepares one above it, if a member is stuck there alone", () => {
+describe("a leader that learns of a later epoch", () => {
+  it("starts an election and prepares a higher epoch, so that a stuck member can rejoin", () => {
     const harness = new ZabHarness();
     harness.settle();
     harness.receive(3n, { type: "followerInfo", session: 0, refuses: true }, { epoch: 9 });
@@ -171,7 +171,7 @@ describe("a leader that hears of a later epoch", () => {
     assert.deepEqual([harness.engine.status.role, harness.engine.status.epoch], ["candidate", 10]);
   });
 
-  it("does not care when somebody says so who is no member", () => {
+  it("ignores the epoch if the sender is not a member", () => {
     const harness = new ZabHarness();
     harness.settle();
     harness.receive(4n, { type: "followerInfo", session: 0, refuses: true }, { epoch: 9 });

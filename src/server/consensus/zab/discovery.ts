@@ -1,19 +1,24 @@
 /**
- * Phase 1: an epoch of its own, and proof that nobody of a quorum knows more.
+ * Phase 1, discovery: the prospective leader obtains a new epoch and verifies that no member of a quorum has a later
+ * history.
  *
  *     prospective leader                             follower
  *       e' = highest accepted epoch of its voters + 1
  *       accepts e' itself, durably
- *       LEADERINFO(e') ────────────────────────────▶ accepts e' if it is above all it has accepted, and it is free
- *                                                    durable: accepted epoch, and from whom
+ *       LEADERINFO(e') ────────────────────────────▶ accepts e' if above its accepted epoch and it has no live leader
+ *                                                    persists the accepted epoch and its proposer
  *       a quorum: synchronisation  ◀──────────────── ACKEPOCH(current epoch, last zxid)
  *
- * From its acceptance on a follower acknowledges nothing of earlier epochs, so whatever they still commit is in the
- * history of somebody in the quorum. If one of them knows more than the prospective leader, that one gives up: the other
- * should lead. A member accepts an epoch from one prospective leader only, and the acceptance names it durably. (ZooKeeper
- * keeps the number alone, so a repeated question gets an answer that "does not count"; here it is known whose question it
- * was, and the repeated answer is the same answer.) An established leader's LEADERINFO lets a late member in: its answer
- * counts for nothing, and it accepts the epoch from nobody.
+ * After accepting an epoch, a follower acknowledges nothing from earlier epochs. Any entry that those epochs still
+ * commit is therefore in the history of some member of the quorum. If a member has a later history than the prospective
+ * leader, the prospective leader gives up so that this member can lead.
+ *
+ * A member accepts an epoch from only one prospective leader, and persists that leader's ID. ZooKeeper persists only
+ * the epoch, so its response to a repeated LEADERINFO does not count towards the quorum. Here the proposer is known, so
+ * a repeated request gets the same response.
+ *
+ * An established leader also sends LEADERINFO, to admit a late joiner. The response does not count towards a quorum,
+ * and the joiner records no proposer for the epoch.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -42,7 +47,10 @@ import { startSession, startSynchronisation } from "./synchronisation.ts";
 
 // The prospective leader's side.
 
-/** Prepares an epoch of its own. `transferred`: at the wish of the leader there is. */
+/**
+ * Starts preparing `epoch` as its prospective leader. `transferred` is true if the current leader requested a
+ * leadership transfer.
+ */
 export function startDiscovery(s: ZabState, epoch: number, transferred: boolean, reason: string): void {
   endLeadership(s, reason);
   acceptEpoch(s, epoch, s.id);
@@ -61,7 +69,10 @@ export function startDiscovery(s: ZabState, epoch: number, transferred: boolean,
   for (const p of lead.progress.values()) sendLeaderInfo(s, lead, p);
 }
 
-/** This member's own acceptance counts from when it is durable. */
+/**
+ * Starts synchronisation if a quorum has accepted the epoch, or a new election if no quorum is possible. This member's
+ * own acceptance counts once it is durable.
+ */
 export function countAcceptances(s: ZabState, lead: Leadership): void {
   if (lead.phase !== "discovery") return;
   const accepted = (id: MemberId): boolean | null =>
@@ -124,8 +135,9 @@ function detectLostData(s: ZabState, p: Progress, { history }: AckEpoch): void {
 }
 
 /**
- * A notification to a member that leads and hears a quorum, or prepares to lead. It goes on until it fails by itself: who
- * looks is let in, and who has another leader will not help.
+ * Handles an election notification on a prospective leader, or on a leader that is in contact with a quorum. Neither
+ * gives up because of it. A looking sender is invited to join, and a sender that follows another leader counts as a
+ * refusal.
  */
 export function onNotificationAsLeader(
   s: ZabState,
@@ -139,7 +151,10 @@ export function onNotificationAsLeader(
   return m.vote.leader !== s.id && onRefused(s, lead, from);
 }
 
-/** Somebody will not help with the epoch that is prepared. */
+/**
+ * Records that a member refuses the epoch being prepared. Returns false if discovery is over or the member has already
+ * responded.
+ */
 function onRefused(s: ZabState, lead: Leadership, from: MemberId): boolean {
   if (lead.phase !== "discovery" || lead.acceptances.has(from)) return false;
   lead.acceptances.set(from, false);
@@ -147,7 +162,7 @@ function onRefused(s: ZabState, lead: Leadership, from: MemberId): boolean {
   return true;
 }
 
-/** FOLLOWERINFO: somebody asks to be let in, or can't be in this epoch. */
+/** Handles FOLLOWERINFO: the sender either asks to join or refuses this epoch. */
 export function onFollowerInfo(
   s: ZabState,
   from: MemberId,
@@ -161,10 +176,12 @@ export function onFollowerInfo(
     return true;
   }
   if (envelope.epoch > s.epoch) {
-    // It has accepted a later epoch: it is led, or stuck ahead alone and needs an epoch above it (etcd's stuck candidate).
+    // The sender has accepted a later epoch. Either that epoch has a leader, or the sender is alone in it and needs a
+    // higher epoch to rejoin (etcd's stuck candidate problem).
     if (!isMember(s.memberships.active, from)) return false;
     const reason = `${formatId(from)} has accepted epoch ${envelope.epoch}`;
-    // Not one that was handing over: it is the epoch it wished for, and to look now would undo it.
+    // During a leadership transfer the later epoch is the expected one, and starting an election would undo the
+    // transfer.
     if (canCampaign(s) && lead.transfer === null) startLooking(s, reason);
     else stepDown(s, reason);
     return true;
@@ -174,22 +191,23 @@ export function onFollowerInfo(
 }
 
 /**
- * A late member: lets it in, or brings one that had only looked away back to its stream. That it asks shows nothing of
- * whether it hears this member, so it does not count as heard.
+ * Invites a late joiner, or pings a follower that has started looking so that it resumes its stream. The request does
+ * not prove that the sender receives this member's messages, so `lastResponseAt` is not updated.
  */
 function inviteMember(s: ZabState, lead: Leadership, from: MemberId, envelope: Envelope, session: number): boolean {
   const p = lead.progress.get(from);
   if (p === undefined) return false;
   if (p.state === "idle") sendLeaderInfo(s, lead, p);
   else if (envelope.incarnation !== p.incarnation && session === p.session) onPeerRestarted(s, lead, p);
-  // Of another life, perhaps: it sees in the ping that it is not the one meant, and says so.
+  // The sender may have restarted. If so, it sees that the ping is for another incarnation and replies with
+  // FOLLOWERINFO.
   else sendPing(s, lead, p, { wantsResponse: true, expectedCount: 0 });
   return true;
 }
 
 // The follower's side.
 
-/** LEADERINFO. */
+/** Handles LEADERINFO: joins the sender's epoch and replies with ACKEPOCH, or refuses the epoch. */
 export function onLeaderInfo(
   s: ZabState,
   from: MemberId,
@@ -206,13 +224,13 @@ export function onLeaderInfo(
   return true;
 }
 
-/** Whether this member may take part in an epoch with this leader. */
+/** Returns true if this member may join `epoch` under the sender. */
 function canJoin(s: ZabState, from: MemberId, epoch: number, leads: boolean, transfer: boolean): boolean {
   if (epoch < s.epoch) return false;
-  // An established leader is the only one of its epoch, whatever this member had accepted from a rival.
+  // An epoch has only one established leader, so join it even after accepting the epoch from a rival.
   if (leads) return epoch > s.epoch || (s.lead === null && s.leader === 0n) || s.role === "candidate";
   if (epoch === s.epoch) return s.acceptedFrom === from && s.joinedLeader === 0n && s.lead === null;
-  // The leader itself wishes a transfer: nobody is bound to it, nor by a promise to it.
+  // The current leader requested a transfer, which overrides leader stickiness and lease promises.
   return !s.untrusted && (transfer || !isBoundToLeader(s, from));
 }
 
@@ -222,7 +240,10 @@ function refuseEpoch(s: ZabState, from: MemberId, epoch: number): boolean {
   return true;
 }
 
-/** Something of an epoch that this member does not take part in: tells its own, or asks to be let in. */
+/**
+ * Handles a message from an epoch or leader that this member has not joined. Replies with FOLLOWERINFO, to refuse an
+ * older epoch or to ask to join. Returns false if the message is ignored.
+ */
 export function onForeignEpoch(s: ZabState, from: MemberId, { epoch, leads }: Envelope, session: number): boolean {
   if (epoch < s.epoch) {
     s.send(from, { type: "followerInfo", session, refuses: true });

@@ -1,4 +1,4 @@
-/** Takes each message from a peer to the room it is for, and drops what is of no use. */
+/** Routes each message from a peer to its handler, and counts the messages that are dropped. */
 
 import type { MemberId } from "../../../environment.ts";
 import { unreachable } from "../../../errors.ts";
@@ -15,7 +15,7 @@ import { decodeMessage, type Envelope, type Message } from "./messages.ts";
 import type { ZabState } from "./state.ts";
 import { onHandOver } from "./transfer.ts";
 
-/** Bytes from a peer: reads them, notes who speaks, and takes them to their room. */
+/** Decodes a message, records the sender's priority and disk status, and dispatches it. */
 export function onMessage(s: ZabState, from: MemberId, bytes: Uint8Array): void {
   let envelope: Envelope;
   let message: Message;
@@ -42,8 +42,8 @@ function recordPeerStatus(s: ZabState, from: MemberId, envelope: Envelope): void
 }
 
 /**
- * False: the message was of no use (late, or from somebody with no business here). A leader's answers are of use only in
- * the epoch they speak of.
+ * Returns false if the message was ignored because it is stale or its sender is unexpected. Responses to a leader are
+ * valid only in the epoch in which they were sent.
  */
 function dispatch(s: ZabState, from: MemberId, envelope: Envelope, m: Message): boolean {
   switch (m.type) {

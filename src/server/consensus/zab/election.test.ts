@@ -11,7 +11,7 @@ const history = (epoch: number, lastEpoch: number, index: number) => ({ epoch, l
 const notifications = (effects: HarnessEffects): readonly [bigint, Notification][] =>
   ofType(effects.sent, "notification").map(({ to, message }) => [to, message]);
 
-describe("votes", () => {
+describe("vote ordering", () => {
   const small = fc.nat(2);
   const votes: fc.Arbitrary<Vote> = fc
     .tuple(fc.constantFrom(0n, 1n, 2n), small, small, small, small)
@@ -21,7 +21,7 @@ describe("votes", () => {
       priority: leader === 0n ? 0 : priority,
     }));
 
-  it("go by current epoch, then last entry, then priority, then id", () => {
+  it("compares current epoch, then last entry, then priority, then ID", () => {
     const ranking: Vote[] = [
       { leader: 0n, history: history(9, 9, 9), priority: 9 },
       { leader: 3n, history: history(2, 2, 9), priority: 9 },
@@ -36,7 +36,7 @@ describe("votes", () => {
     }
   });
 
-  it("are in one order, so that all who exchange them end with the same", () => {
+  it("is antisymmetric and transitive, so that all members converge on the same vote", () => {
     fc.assert(
       fc.property(votes, votes, votes, (a, b, c) => {
         assert.equal(Math.sign(compareVotes(a, b)), -Math.sign(compareVotes(b, a)) + 0);
@@ -46,8 +46,8 @@ describe("votes", () => {
   });
 });
 
-describe("a member that looks for a leader", () => {
-  it("votes for itself first, then for the best it hears of, and tells everybody", () => {
+describe("a looking member", () => {
+  it("votes for itself first, then switches to a better vote and broadcasts it", () => {
     const harness = new ZabHarness({ epochs: [1] });
     const first = notifications(harness.startElection());
     assert.deepEqual(
@@ -68,7 +68,7 @@ describe("a member that looks for a leader", () => {
     assert.equal(notifications(harness.vote(2n, 3n, history(1, 1, 2))).length, 0, "an unchanged vote is not resent");
   });
 
-  it("does not vote for who knows less, and answers with a better vote", () => {
+  it("rejects a candidate with a shorter log and replies with its own vote", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
     harness.startElection();
     assert.deepEqual(
@@ -77,7 +77,7 @@ describe("a member that looks for a leader", () => {
     );
   });
 
-  it("counts votes for itself only, of this round only, each voter once", () => {
+  it("counts only votes of the current round, and each voter once", () => {
     const harness = new ZabHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
     const own = harness.history;
     harness.startElection();
@@ -89,7 +89,7 @@ describe("a member that looks for a leader", () => {
     assert.equal(harness.engine.status.role, "candidate");
   });
 
-  it("goes to a later round with what it has, and brings others to its own", () => {
+  it("moves to a later round, and sends its round to a peer in an earlier one", () => {
     const harness = new ZabHarness();
     harness.startElection();
     const [ahead] = notifications(harness.vote(2n, 2n, history(1, 1, 1), 7));
@@ -98,7 +98,7 @@ describe("a member that looks for a leader", () => {
     assert.deepEqual([behind?.[0], behind?.[1].round], [3n, 7]);
   });
 
-  it("looks on, and can be elected, when a peer claims the last round there is", () => {
+  it("can still be elected after a peer sends the maximum round number", () => {
     const harness = new ZabHarness();
     harness.startElection();
     harness.vote(2n, 2n, harness.history, Number.MAX_SAFE_INTEGER);
@@ -117,7 +117,7 @@ describe("a member that looks for a leader", () => {
     assert.equal(notifications(harness.vote(2n, 3n, history(1, 1, 5)))[0]?.[1].vote.leader, 3n);
   });
 
-  it("asks a leader that others name to be let in", () => {
+  it("sends FOLLOWERINFO to a leader that a peer reports", () => {
     const harness = new ZabHarness();
     harness.startElection();
     const vote = { leader: 3n, history: history(4, 4, 9), priority: 0 };
@@ -130,7 +130,7 @@ describe("a member that looks for a leader", () => {
 });
 
 describe("a member that has a leader", () => {
-  it("says so to who looks, and votes for nobody", () => {
+  it("replies to a looking peer with its leader and remains a follower", () => {
     const harness = new ZabHarness();
     harness.invite(2n, 2, { leads: true });
     const response = notifications(harness.vote(3n, 3n, history(1, 1, 9)));
@@ -141,7 +141,7 @@ describe("a member that has a leader", () => {
     assert.equal(harness.engine.status.role, "follower");
   });
 
-  it("looks at once when the link to it breaks, or when it looks itself", () => {
+  it("starts an election immediately if the leader's link breaks or the leader starts looking", () => {
     for (const input of ["linkLost", "looks"] as const) {
       const harness = new ZabHarness();
       harness.invite(2n, 2, { leads: true });
@@ -151,7 +151,7 @@ describe("a member that has a leader", () => {
     }
   });
 
-  it("is not led astray by what its leader said before it led", () => {
+  it("ignores a notification that its leader sent in an earlier epoch", () => {
     const harness = new ZabHarness();
     harness.invite(2n, 2, { leads: true });
     harness.vote(2n, 2n, history(1, 1, 1), 3, { epoch: 1 });
@@ -159,8 +159,8 @@ describe("a member that has a leader", () => {
   });
 });
 
-describe("a member that may not stand", () => {
-  it("votes for others while its disk stalls", () => {
+describe("a member that cannot become leader", () => {
+  it("votes for other members while its disk is stalled", () => {
     const harness = new ZabHarness({ options: { diskStallMs: 100 } });
     harness.invite(2n, 2);
     for (let i = 0; i < 5; i++) harness.tick(100);
@@ -170,7 +170,7 @@ describe("a member that may not stand", () => {
     assert.equal(notifications(harness.vote(3n, 3n, history(1, 1, 1), 1))[0]?.[1].vote.leader, 3n);
   });
 
-  it("says whom it would help, if it does not know that it votes", () => {
+  it("echoes a vote for an up-to-date candidate if it is not a voter in its own membership", () => {
     const harness = new ZabHarness({ voters: [2n, 3n], learners: [1n] });
     assert.deepEqual(
       notifications(harness.vote(2n, 3n, history(1, 1, 1), 4)).map(([to, { round, vote }]) => [to, round, vote.leader]),
@@ -180,14 +180,14 @@ describe("a member that may not stand", () => {
     assert.equal(harness.engine.status.role, "follower");
   });
 
-  it("keeps silent while it cannot prove what it acknowledged", () => {
+  it("sends no votes while it is untrusted", () => {
     const harness = new ZabHarness({ start: { untrusted: true } });
     assert.equal(notifications(harness.vote(2n, 2n, history(1, 1, 1))).length, 0);
     for (let i = 0; i < 100; i++) assert.equal(notifications(harness.tick(50)).length, 0);
   });
 });
 
-describe("a group", () => {
+describe("a cluster", () => {
   it("replaces a killed leader within a few round trips", () => {
     const cluster = new Cluster(zabKind, { seed: 3, voters: [1n, 2n, 3n, 4n, 5n], reportLinks: true });
     const leader = cluster.elect();
@@ -198,7 +198,7 @@ describe("a group", () => {
     assert.ok(cluster.time - time < 40, `${cluster.time - time} ms with links of 1 ms and disks of 1 ms`);
   });
 
-  it("comes to be led by the member of highest priority", () => {
+  it("is eventually led by the member with the highest priority", () => {
     const priority = (id: bigint): number => (id === 2n ? 5 : 0);
     const cluster = new Cluster(zabKind, {
       seed: 4,
@@ -208,7 +208,7 @@ describe("a group", () => {
     cluster.runUntil(() => cluster.leader === 2n, 10_000, "the preferred member leads");
   });
 
-  it("keeps its leader when a member comes back from a partition", () => {
+  it("keeps its leader when a partitioned member rejoins", () => {
     const cluster = new Cluster(zabKind, { seed: 5, voters: [1n, 2n, 3n] });
     const leader = cluster.elect();
     const partitioned = leader === 1n ? 2n : 1n;

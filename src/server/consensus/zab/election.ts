@@ -1,16 +1,16 @@
 /**
- * Phase 0: finding a member to prepare the next epoch.
+ * Phase 0, leader election: chooses the member that prepares the next epoch.
  *
- *     follower --timeout, link lost, its leader gave up--> preCandidate (looking) --a quorum's votes--> candidate (discovery.ts)
- *         ^                                                     |
- *         +---- the host is heard, or another one's LEADERINFO --+
+ *     follower --timeout, link lost, leader gave up--> preCandidate (looking) --quorum of votes--> candidate (discovery.ts)
+ *         ^                                                 |
+ *         +-- message from its leader, or any LEADERINFO ---+
  *
- * Who looks tells every voter its vote: first itself, then the best it has heard of, by (current epoch, last zxid), then
- * priority, then id. Votes bind nobody and nothing rests on them: an epoch is made safe by discovery, so all that matters
- * here is that the members soon vote alike, and that nobody who is led is drawn away:
- * - who has a leader that lives, or has promised to, answers with its leader and votes for none;
- * - votes count within a round, a logical clock; whoever hears of a later one goes there;
- * - the one who is voted for counts. The others wait for its LEADERINFO: their votes were their FOLLOWERINFO.
+ * A looking member sends its vote to every voter. It votes for itself first, and then for the best candidate that it
+ * has seen, ordered by (current epoch, last zxid), then priority, then ID. Votes are not binding, and safety depends
+ * only on discovery. The election only has to converge quickly without disrupting members that have a leader:
+ * - A member with a live leader or an unexpired lease promise does not vote, and replies with its leader.
+ * - Votes count within one round, a logical clock. A member that sees a later round moves to it.
+ * - Only the candidate counts votes. The voters wait for its LEADERINFO, as their votes serve as FOLLOWERINFO.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -22,32 +22,38 @@ import type { Envelope, Notification, Vote } from "./messages.ts";
 import { endLeadership, resetElectionTimeout, setLeader } from "./role.ts";
 import type { ZabState } from "./state.ts";
 
-/** Whether this member could be leader: it votes, and its disk can be relied on. */
+/** Returns true if this member can become leader: it is a voter, is trusted, and its disk is not stalled. */
 export function canCampaign(s: ZabState): boolean {
   return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && !s.diskStalled;
 }
 
-/** Whether this member has a say in who leads. A stalled disk can't lead, but can still vote. */
+/**
+ * Returns true if this member can vote in an election. A member with a stalled disk cannot lead, but can still vote.
+ */
 function canVote(s: ZabState): boolean {
   return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && s.now >= s.promiseUntil;
 }
 
 /**
- * Whether this member has a leader that lives and helps nobody else into its place, or must not by its promise.
+ * Returns true if this member must not support `candidate`, because it has a live leader (leader stickiness) or an
+ * unexpired lease promise.
  *
- * "Lives" means heard within the shortest timeout, with the link to it unbroken. A lost link is taken as the death of the
- * process, so that a killed leader is replaced at once; one broken link deposes nobody, because the others, whose links
- * are whole, still refuse. The promise behind lease reads (../common/reads.ts) is kept to its end, whatever became of the link.
+ * A leader is live if a message from it arrived within the minimum election timeout and its link is up. A lost link is
+ * treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot depose the leader,
+ * because the other members still refuse. The promise behind lease reads (../common/reads.ts) holds until it expires,
+ * even if the link is lost.
  */
 export function isBoundToLeader(s: ZabState, candidate: MemberId): boolean {
   if (s.now < s.promiseUntil && candidate !== s.promisee) return true;
   if (s.lead !== null) return s.role === "leader" && isQuorumActive(s, s.lead);
-  // Its own host asks: it has given up.
+  // A request from this member's own leader means that the leader has given up.
   if (s.role !== "follower" || s.joinedLeader === 0n || s.joinedLeader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.lastLeaderContact + s.options.electionTimeoutMs;
 }
 
-/** Looks at the clock; on everybody who prepares no epoch. */
+/**
+ * Starts an election on timeout, or resends the vote. Runs on members that are neither leading nor preparing an epoch.
+ */
 export function tickElection(s: ZabState): void {
   const looking = s.role === "preCandidate";
   const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !looking;
@@ -64,24 +70,28 @@ export function tickElection(s: ZabState): void {
   }
 }
 
-/** The link to the host broke: looks for another at once, or as soon as a promise to it is over. */
+/** Handles the loss of the link to the leader. Starts an election immediately, or when the lease promise expires. */
 export function onLeaderLinkLost(s: ZabState): void {
   s.leaderLinkLost = true;
   if (canVote(s)) return startLooking(s, `the link to ${formatId(s.joinedLeader)} broke`);
   if (s.now < s.promiseUntil) s.earlyElectionAt ??= s.promiseUntil;
 }
 
-/** A peer's link is back. A group that starts need not wait for a timeout; a leader that exists is heard before. */
+/**
+ * Handles a voter's link coming up. A looking member resends its vote. A member without a leader schedules an election
+ * after one heartbeat interval, so that a starting cluster need not wait for the timeout but an existing leader can
+ * make contact first.
+ */
 export function onVoterLinkUp(s: ZabState, peer: MemberId): void {
   if (s.role === "preCandidate") sendVote(s, peer);
   else if (s.leader === 0n && s.lead === null) s.earlyElectionAt ??= s.now + s.options.heartbeatIntervalMs;
 }
 
-/** Begins a round of votes, with one for itself. */
+/** Enters the LOOKING state: starts a new election round and broadcasts this member's vote. */
 export function startLooking(s: ZabState, reason: string, round = 0): void {
   endLeadership(s, reason);
   s.role = "preCandidate";
-  // It must forget the leader: members that all believe in a dead one would refuse each other for ever (etcd#8334).
+  // Forget the leader. Members that all still believe in a dead leader would reject each other forever (etcd#8334).
   setLeader(s, 0n);
   s.earlyElectionAt = null;
   enterRound(s, Math.max(s.round + 1, round));
@@ -90,34 +100,37 @@ export function startLooking(s: ZabState, reason: string, round = 0): void {
 }
 
 /**
- * Looked through a whole round in vain. Who heard too few in it could prepare no epoch, and with the best vote it would keep
- * those from leading who can.
+ * Ends a round that elected no leader. A member that received votes from less than a quorum is marked as cut off. It
+ * could not prepare an epoch, and if it had the best vote it would block the members that can.
  */
 function endRound(s: ZabState): void {
   const startedAt = s.deadline - s.timeoutMs;
   if (s.now >= startedAt + s.options.electionTimeoutMs / 2) s.isCutOff = !hasVotesFromQuorum(s);
 }
 
-/** Whether a quorum looks in this round, as far as is heard. */
+/** Returns true if this member has received votes from a quorum in this round, counting its own. */
 function hasVotesFromQuorum(s: ZabState): boolean {
   return hasQuorum(s.memberships.active, (id) => id === s.id || s.ballots.has(id));
 }
 
 function enterRound(s: ZabState, round: number): void {
-  // At the end of all numbers, where only a peer gone mad leads, votes go on without the clock.
+  // Only a faulty peer can push the round to the maximum. Elections then continue without advancing it.
   s.round = Math.min(round, Number.MAX_SAFE_INTEGER);
   s.ballots.clear();
   s.vote = ownVote(s);
   resetElectionTimeout(s);
 }
 
-/** For itself, if it could lead; else for nobody. */
+/** Returns a vote for this member if it is eligible to lead, and otherwise an empty vote (leader 0n). */
 function ownVote(s: ZabState): Vote {
   const eligible = canCampaign(s) && !s.isCutOff && s.now >= s.backoffUntil;
   return { leader: eligible ? s.id : 0n, history: s.history, priority: s.options.priority };
 }
 
-/** Also to the one it is for, whom this member's own membership may not know: it is the one that counts. */
+/**
+ * Sends the vote to all voters. Also sends it to the candidate, which counts the votes but may be missing from this
+ * member's membership.
+ */
 function broadcastVote(s: ZabState): void {
   s.nextNotification = s.now + s.options.heartbeatIntervalMs;
   const voters = allVoters(s.memberships.active);
@@ -131,8 +144,8 @@ function sendVote(s: ZabState, to: MemberId): void {
 }
 
 /**
- * It prepared an epoch, and too few answered. The vote would fall on it again, because its history is the best; but
- * perhaps it is only heard, or only hears. So it gives the others a chance for a while, longer each time.
+ * Stops voting for itself for a while, with exponential backoff, after this member failed to gain or keep a quorum.
+ * With the best history it would otherwise win again, although its links may work in only one direction.
  */
 export function backOff(s: ZabState): void {
   const { electionTimeoutMs } = s.options;
@@ -140,7 +153,10 @@ export function backOff(s: ZabState): void {
   s.failures++;
 }
 
-/** "I look for nobody: I am with this one." Nothing, where the leader is not known (after a restart with a promise). */
+/**
+ * Notifies a peer that this member is not looking, and names its leader. Sends nothing if the leader is unknown, as
+ * after a restart with a lease promise.
+ */
 export function sendCurrentLeader(s: ZabState, to: MemberId): void {
   const leader = s.lead !== null ? s.id : s.joinedLeader;
   if (leader === 0n) return;
@@ -148,7 +164,10 @@ export function sendCurrentLeader(s: ZabState, to: MemberId): void {
   s.send(to, { type: "notification", round: s.round, vote, settled: true });
 }
 
-/** At a member that neither leads nor prepares to (discovery.ts has the others), or leads and hears no quorum. */
+/**
+ * Handles an election notification on a follower, a looking member, or a leader that has lost contact with its quorum.
+ * The other cases are in discovery.ts.
+ */
 export function onNotification(s: ZabState, from: MemberId, envelope: Envelope, m: Notification): boolean {
   if (envelope.untrusted) return false;
   if (m.settled) return onSettled(s, from, m.vote.leader);
@@ -156,11 +175,12 @@ export function onNotification(s: ZabState, from: MemberId, envelope: Envelope, 
     sendCurrentLeader(s, from);
     return true;
   }
-  // From before it led this epoch.
+  // Ignore a stale notification that the leader sent before this epoch.
   if (from === s.joinedLeader && envelope.epoch < s.epoch) return false;
   if (s.untrusted || s.now < s.promiseUntil) return false;
   if (!canVote(s)) {
-    // No voter by its own membership, which may be the stale one: it says whom it would help.
+    // This member is not a voter in its own membership, but that may be stale, so it echoes a vote that it would
+    // support.
     if (!isUpToDate(s, m.vote)) return false;
     s.send(from, { type: "notification", round: m.round, vote: m.vote, settled: false });
     return true;
@@ -169,7 +189,7 @@ export function onNotification(s: ZabState, from: MemberId, envelope: Envelope, 
   return processVote(s, from, envelope, m);
 }
 
-/** Somebody else looks in this round, or another. */
+/** Processes the vote of another looking member. Returns false if the vote is from an earlier round. */
 function processVote(s: ZabState, from: MemberId, envelope: Envelope, m: Notification): boolean {
   if (m.round < s.round) {
     sendVote(s, from);
@@ -194,17 +214,26 @@ function processVote(s: ZabState, from: MemberId, envelope: Envelope, m: Notific
   return true;
 }
 
-/** A vote for somebody whose link is broken would only be found wanting later. */
+/**
+ * Returns true if this member may switch to the vote. A candidate whose link is down is skipped, because it would fail
+ * later.
+ */
 function canAdoptVote(s: ZabState, vote: Vote): boolean {
   return vote.leader !== 0n && vote.leader !== s.id && !s.disconnected.has(vote.leader) && isUpToDate(s, vote);
 }
 
-/** Whether the one that is voted for knows as much as this member: otherwise it would have to give up in discovery. */
+/**
+ * Returns true if the candidate's history is at least as recent as this member's. Otherwise it would have to give up in
+ * discovery.
+ */
 function isUpToDate(s: ZabState, vote: Vote): boolean {
   return compareHistories(vote.history, s.history) >= 0;
 }
 
-/** By history, then priority, then id: above 0 if `a` is the better vote. Any is better than one for nobody. */
+/**
+ * Orders votes by history, then priority, then ID. Returns a positive number if `a` is better. An empty vote (leader
+ * 0n) ranks lowest.
+ */
 export function compareVotes(a: Vote, b: Vote): number {
   if (a.leader === 0n || b.leader === 0n) return (a.leader === 0n ? 0 : 1) - (b.leader === 0n ? 0 : 1);
   const order = compareHistories(a.history, b.history) || a.priority - b.priority;
@@ -212,7 +241,10 @@ export function compareVotes(a: Vote, b: Vote): number {
   return a.leader < b.leader ? -1 : a.leader > b.leader ? 1 : 0;
 }
 
-/** Whether a quorum votes for this member: the epoch it should prepare, above all that its voters have accepted; or null. */
+/**
+ * If a quorum votes for this member, returns the epoch to prepare, which is above the accepted epochs of all those
+ * voters. Otherwise returns null.
+ */
 export function epochToPrepare(s: ZabState): number | null {
   if (s.role !== "preCandidate" || s.vote.leader !== s.id) return null;
   const votesForMe = (id: MemberId): boolean => id === s.id || s.ballots.get(id)?.vote.leader === s.id;
@@ -222,11 +254,11 @@ export function epochToPrepare(s: ZabState): number | null {
   return highest + 1;
 }
 
-/** A peer looks for nobody: it is led. */
+/** Handles a notification from a peer that already has a leader. */
 function onSettled(s: ZabState, from: MemberId, leader: MemberId): boolean {
   if (s.lead !== null || s.leader !== 0n) return false;
   s.ballots.delete(from);
-  // Asks to be let in, once for all who say so.
+  // Ask that leader to admit this member. The request is rate-limited, because several peers may name the same leader.
   if (leader !== s.id && leader !== s.joinedLeader && s.now >= s.nextJoinRequestAt && !s.disconnected.has(leader)) {
     s.nextJoinRequestAt = s.now + s.options.heartbeatIntervalMs / 2;
     s.send(leader, { type: "followerInfo", session: 0, refuses: false });

@@ -7,7 +7,7 @@ import { genesis } from "./genesis.ts";
 import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
 
 describe("hard state", () => {
-  it("comes back as it was written", () => {
+  it("round-trips through encoding and decoding", () => {
     const epochs = fc
       .tuple(fc.nat(2 ** 40), fc.nat(2 ** 40))
       .map(([a, b]) => [Math.min(a, b), Math.max(a, b)] as const);
@@ -26,7 +26,7 @@ describe("hard state", () => {
     );
   });
 
-  it("refuses what it did not write, in words", () => {
+  it("rejects malformed bytes with a descriptive DecodeError", () => {
     const good = encodeHardState(noHardState);
     const wrong = (at: number, value: number): Uint8Array => good.map((byte, i) => (i === at ? value : byte));
     assert.throws(() => decodeHardState(wrong(0, 2)), /version 2 is not supported/);
@@ -38,7 +38,7 @@ describe("hard state", () => {
 });
 
 describe("genesis", () => {
-  it("is the history of epoch 1: who the members are", () => {
+  it("creates a single committed entry in epoch 1, and requires a voter", () => {
     const { state, entries } = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
     assert.deepEqual(decodeHardState(state), { ...noHardState, acceptedEpoch: 1, currentEpoch: 1, commit: 1 });
     assert.deepEqual(

@@ -1,29 +1,31 @@
 /**
- * What a member must not forget: the three durable things of Zab (the log is the third), and promises that outlive a
- * crash.
+ * A Zab member's persistent state apart from the log: the accepted epoch, the current epoch and the lease promise.
  *
  *     version u8 (1) | flags u8 (1: untrusted) | accepted epoch u64 | accepted from u64 | current epoch u64
  *     | commit u64 | lease promise ms u32
  *
- * `commit` is a help for a quick start, saved only when something else is.
+ * `commit` is only a hint that speeds up restarts. It is saved only when another field changes.
  */
 import type { MemberId } from "../../../environment.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";
 
 export interface HardState {
-  /** The highest epoch this member takes part in: it acknowledges nothing of an earlier one any more. */
+  /** The highest epoch that this member has accepted. It acknowledges nothing from earlier epochs. */
   readonly acceptedEpoch: number;
   /**
-   * The prospective leader whom the acceptance helped; 0n: nobody, the epoch had its leader already. Without it a
-   * restarted member could not tell a repeated question from a rival's.
+   * The prospective leader from which the epoch was accepted, or 0n if the epoch already had an established leader.
+   * Lets a restarted member distinguish a repeated LEADERINFO from a rival's.
    */
   readonly acceptedFrom: MemberId;
-  /** The epoch whose leader's history the log holds. Never above `acceptedEpoch`. */
+  /** The last epoch whose leader's history this member adopted. Never above `acceptedEpoch`. */
   readonly currentEpoch: number;
   readonly commit: number;
-  /** See `EngineStart.untrusted`: stays until a leader ends it, also over a further restart. */
+  /** See `EngineStart.untrusted`. Persists across restarts until a leader clears it. */
   readonly untrusted: boolean;
-  /** How long this member promises leaders not to help elect another (lease reads); ms, 0: no such promise. */
+  /**
+   * How long this member promises a leader not to support another candidate (for lease reads), in ms. 0 means no
+   * promise.
+   */
   readonly promiseMs: number;
 }
 

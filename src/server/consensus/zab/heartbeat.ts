@@ -1,9 +1,10 @@
 /**
- * Pings: how a leader is known to be alive, and how it knows that it still leads.
+ * Heartbeats (PING): followers learn that the leader is alive, and the leader confirms that it still leads.
  *
- * A round of pings is numbered, and its answers bring the number and the leader's own time of sending back. They confirm
- * read indexes, extend leases, tell what is committed, find out what got lost of a session, and show which peers are
- * there. A prospective leader pings those who accepted its epoch; its pings tell no commit and take no promise.
+ * Each round of pings is numbered, and the responses echo the round number and the leader's send time. Pings confirm
+ * read indexes, extend leases, carry the commit index, detect lost messages in a session and show which peers are
+ * reachable. A prospective leader pings the members that accepted its epoch, but those pings carry no commit index and
+ * obtain no lease promise.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -25,7 +26,7 @@ export function onPong(s: ZabState, from: MemberId, envelope: Envelope, m: Pong)
   if (lead === null || p === undefined || m.round > lead.heartbeatRound || m.sentAt > s.now) return false;
   if (!checkIncarnation(s, lead, p, envelope, m.session)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.round);
-  // The drift allowed for is that of this member's own election timeout: of a longer promise no more counts.
+  // Cap the promise at this member's election timeout, because the clock drift allowance covers only that period.
   const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
   if (promiseMs > 0) p.promisedUntil = Math.max(p.promisedUntil, m.sentAt + promiseMs);
   if (s.role === "leader") confirmReads(s, lead);
@@ -40,7 +41,8 @@ export function onPing(s: ZabState, from: MemberId, envelope: Envelope, m: Ping)
     return onForeignEpoch(s, from, envelope, m.session);
   }
   recordLeaderContact(s, leads);
-  // The epoch makes sure that this log holds the leader's entry there: a peer that lost data may hold another.
+  // Compare the epoch to verify that the local entry is the leader's. A member that lost data may have a different
+  // entry there.
   if (m.commitIndex > s.commit && s.currentEpoch === s.epoch && s.log.epochAt(m.commitIndex) === m.commitEpoch) {
     advanceCommit(s, m.commitIndex);
   }

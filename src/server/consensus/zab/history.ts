@@ -1,23 +1,26 @@
-/** How much a member's history says, in the order that elections and discovery go by. */
+/** The ordering of histories used by elections and discovery. */
 import type { Position } from "../engine.ts";
 
-/** The history of a member, summed up. */
+/** A summary of a member's history. */
 export interface History {
   /**
-   * The current epoch: the newest whose leader's history was adopted. It comes before the last entry, because a leader's
-   * history is committed by its adoption alone, also when no entry of its epoch exists yet.
+   * The current epoch: the last one whose leader's history the member adopted. It is compared before the last entry,
+   * because adoption by a quorum commits a leader's history even if its epoch has no entries yet.
    */
   readonly epoch: number;
   /** The last entry. */
   readonly last: Position;
 }
 
-/** Below 0: `a` says less than `b`; 0: as much; above 0: more. By current epoch, then last zxid (epoch, index). */
+/**
+ * Compares by current epoch, then by last zxid (epoch, index). Returns a positive number if `a` is more recent, 0 if
+ * the two are equal, and a negative number otherwise.
+ */
 export function compareHistories(a: History, b: History): number {
   return a.epoch - b.epoch || a.last.epoch - b.last.epoch || a.last.index - b.last.index;
 }
 
-/** For log lines. */
+/** Formats a history for log messages. */
 export function describeHistory({ epoch, last }: History): string {
   return `epoch ${epoch}, last entry ${last.index} of epoch ${last.epoch}`;
 }

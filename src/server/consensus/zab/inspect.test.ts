@@ -14,8 +14,8 @@ const firstPiece = (message: Message, leads = false): Uint8Array =>
 const defaults = { vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 } as const;
 const largeIndex = 2 ** 45 + 7;
 
-describe("peeking into Zab", () => {
-  it("finds what a message says about its sender's disk, in its first piece", () => {
+describe("inspecting Zab messages and state", () => {
+  it("reads a message's vote, log position and lease promise from its first buffer", () => {
     const history = { epoch: 4, last: { epoch: 3, index: largeIndex } };
     const position = { index: largeIndex, epoch: 0 };
     const stream = { session: 1, toIncarnation: 2, counter: 3, prevEpoch: 1, commit: 1, newLeader: true };
@@ -52,12 +52,12 @@ describe("peeking into Zab", () => {
     );
   });
 
-  it("finds accepted epoch, from whom, and promise in a state", () => {
+  it("reads the accepted epoch, its proposer and the lease promise from the hard state", () => {
     const state = { ...noHardState, acceptedEpoch: epoch, acceptedFrom: 3n, currentEpoch: 2, promiseMs: 8 };
     assert.deepEqual(zabInspector.state(encodeHardState(state)), { epoch, vote: 3n, promiseMs: 8 });
   });
 
-  it("takes other bytes for none of Zab's, whatever they are", () => {
+  it("never throws on arbitrary bytes, and returns null for truncated input", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         zabInspector.state(bytes);

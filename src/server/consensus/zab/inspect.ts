@@ -1,16 +1,17 @@
 /**
- * Zab's messages and state, as far as checks from outside need to read them: fixed fields only, no entries. Layouts in
- * messages.ts. Read in place, without a reader's objects: a simulation does it twice for every message.
+ * Decodes the fixed fields of Zab messages and hard state for the invariant checkers. Entries are skipped. The layouts
+ * are in messages.ts. Fields are read in place, without allocating a reader, because a simulation inspects every
+ * message twice.
  *
- * What other protocols call a vote is here the acceptance of an epoch: an ackEpoch that counts says that its sender
- * accepted the epoch from its receiver, a prospective leader's leaderInfo that it accepted its own.
+ * Accepting an epoch corresponds to a vote in other protocols. An ackEpoch with `counts` set is a vote for its
+ * receiver, and a prospective leader's leaderInfo is a vote for its sender.
  */
 import { DecodeError } from "../bytes.ts";
 import type { EngineInspector, InspectedMessage, InspectedState } from "../inspect.ts";
 import { decodeHardState } from "./hard-state.ts";
 import { headerSize, type Message, typeNumbers } from "./messages.ts";
 
-/** Up to the end of the last field that is read here. */
+/** The body size of each message type, up to the last field that is read here. */
 const bodySizes: { readonly [T in Message["type"]]?: number } = {
   ackEpoch: 28,
   propose: 44,
@@ -23,7 +24,7 @@ interface Layout {
   readonly size: number;
 }
 
-/** By type number. */
+/** Indexed by message type number. */
 const layouts: (Layout | undefined)[] = [];
 for (const type of Object.keys(typeNumbers) as Message["type"][]) {
   layouts[typeNumbers[type]] = { type, size: headerSize + (bodySizes[type] ?? 0) };

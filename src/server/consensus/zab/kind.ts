@@ -1,4 +1,4 @@
-/** Zab among the protocols to choose from. */
+/** Registers Zab as a selectable consensus engine. */
 import type { EngineKind } from "../engine-kind.ts";
 import { acceptedEpochs } from "./accepted-epochs.ts";
 import { genesis } from "./genesis.ts";
@@ -6,7 +6,7 @@ import { zabInspector } from "./inspect.ts";
 import { defaultLimits, type ZabLimits } from "./state.ts";
 import { Zab } from "./zab.ts";
 
-/** Zab with other limits than the usual ones: epochs that end soon show what happens at their end. */
+/** Returns a Zab engine kind with custom limits. Tests use short epochs to exercise epoch rollover. */
 export function zabWith(limits: ZabLimits): EngineKind {
   return {
     name: "zab",

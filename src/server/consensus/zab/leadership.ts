@@ -1,4 +1,4 @@
-/** Creates a leadership and its list of peers. */
+/** Creates the leadership state and the progress of each peer. */
 
 import type { MemberId } from "../../../environment.ts";
 import { LeaderReads } from "../common/leader-reads.ts";
@@ -6,7 +6,7 @@ import { Progress } from "./progress.ts";
 import { sendLeaderInfo } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
-/** A peer of which nothing is known. */
+/** Creates the initial progress for a peer. */
 export function newProgress(s: ZabState, lead: Leadership, id: MemberId): Progress {
   return new Progress(id, {
     learner: s.memberships.active.learners.includes(id),
@@ -17,7 +17,7 @@ export function newProgress(s: ZabState, lead: Leadership, id: MemberId): Progre
   });
 }
 
-/** A leadership that begins with discovery. */
+/** Creates the leadership state, starting in the discovery phase. */
 export function newLeadership(s: ZabState, transferred: boolean): Leadership {
   return {
     phase: "discovery",
@@ -38,7 +38,7 @@ export function newLeadership(s: ZabState, transferred: boolean): Leadership {
   };
 }
 
-/** Adds a new member, and asks it at once to acknowledge the epoch. */
+/** Starts tracking a new member and immediately sends it LEADERINFO. */
 export function addPeer(s: ZabState, lead: Leadership, id: MemberId): void {
   const p = newProgress(s, lead, id);
   lead.progress.set(id, p);

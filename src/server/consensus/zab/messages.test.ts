@@ -82,13 +82,13 @@ const sampleEnvelope: Envelope = {
 };
 const stream = { session: 1, toIncarnation: 2, counter: 3, commit: 0, newLeader: false } as const;
 
-/** fast-check's records have no prototype, decoded objects do. */
+/** Like `fc.record`, but never generates objects with a null prototype, which would not equal the decoded objects. */
 function plain<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record(model, { noNullPrototype: true }) as fc.Arbitrary<T>;
 }
 
 describe("messages", () => {
-  it("come back as they were sent, whatever they say", () => {
+  it("round-trip through encoding and decoding", () => {
     fc.assert(
       fc.property(envelope, message, (head, body) => {
         assert.deepEqual(decodeMessage(joined(encodeMessage(head, body))), { envelope: head, message: body });
@@ -96,7 +96,7 @@ describe("messages", () => {
     );
   });
 
-  it("carry entries' data without copying it", () => {
+  it("are encoded without copying entry payloads", () => {
     const entry = command(2, 2, "as it is");
     const pieces = encodeMessage(sampleEnvelope, {
       type: "propose",
@@ -108,7 +108,7 @@ describe("messages", () => {
     assert.equal(pieces[1], entry.data);
   });
 
-  it("are refused when they are none, never anything else", () => {
+  it("throw only DecodeError when decoded from arbitrary bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => {
         try {
@@ -120,7 +120,7 @@ describe("messages", () => {
     );
   });
 
-  it("are refused when cut, lengthened or bent", () => {
+  it("are rejected if truncated or extended, and throw only DecodeError if corrupted", () => {
     fc.assert(
       fc.property(envelope, message, fc.nat(), fc.nat(255), (head, body, at, value) => {
         const bytes = joined(encodeMessage(head, body));
@@ -136,7 +136,7 @@ describe("messages", () => {
     );
   });
 
-  it("are refused where a sound engine would not have sent them", () => {
+  it("are rejected if they contain values that a correct engine would not send", () => {
     const base = { type: "propose", ...stream, prevIndex: 1, prevEpoch: 3 } as const;
     const refused = (entries: readonly Entry[], pattern: RegExp, head: Partial<Envelope> = {}): void => {
       const bytes = joined(encodeMessage({ ...sampleEnvelope, ...head }, { ...base, entries }));

@@ -1,29 +1,32 @@
 /**
- * What members say to each other, and how it looks on the wire (little endian).
+ * Zab messages and their wire format (little endian).
  *
- *     message = version u8 (1) | type u8 | flags u8 | stance u8 | priority i32 | incarnation u32 | epoch u64 | body
- *     stance  = 1: sender is untrusted | 2: sender's disk is stalled | 4: sender leads `epoch`, a quorum follows it
- *     epoch   = the sender's accepted epoch; a leader's, and a prospective leader's, own
+ *     message = version u8 (1) | type u8 | flags u8 | sender u8 | priority i32 | incarnation u32 | epoch u64 | body
+ *     sender  = 1: untrusted | 2: disk is stalled | 4: established leader of `epoch`
+ *     epoch   = the sender's accepted epoch; for a leader or prospective leader, its own epoch
  *     history = current epoch u64 | last entry's epoch u64 | last entry's index u64
  *
- *     1 notification  round u64 | leader u64 | priority i32 | history           flags 1: settled, it looks for nobody
- *     2 followerInfo  session u32                              flags 1: no help to whoever prepares an epoch
- *     3 leaderInfo    session u32                              flags 1: at the wish of the leader before
- *     4 ackEpoch      session u32 | history                    flags 1: counts as this member's help
+ *     1 notification  round u64 | leader u64 | priority i32 | history           flags 1: settled (not looking)
+ *     2 followerInfo  session u32                              flags 1: refuses the receiver's epoch
+ *     3 leaderInfo    session u32                              flags 1: leadership transfer
+ *     4 ackEpoch      session u32 | history                    flags 1: counts towards the quorum
  *     5 propose       session u32 | to incarnation u32 | counter u64 | prev index u64 | prev epoch u64 | commit u64
- *                     | count u32 | count x (kind u8 | epoch u64 | length u32) | data, one behind the other
+ *                     | count u32 | count x (kind u8 | epoch u64 | length u32) | concatenated data
  *                                                              flags 1: NEWLEADER, the history ends here
  *     6 ack           session u32 | index u64 | epoch u64      flags 1: ok | 2: the sender adopted the epoch
  *     7 ping          session u32 | to incarnation u32 | round u64 | sent f64 | commit index u64 | commit epoch u64
- *                     | expect u64                             flags 1: answer | 2: trusted again
+ *                     | expect u64                             flags 1: response requested | 2: trusted again
  *     8 pong          session u32 | round u64 | sent f64 | promise ms u32
  *     9 handOver      -
  *    10 readRequest   token u64
  *    11 readResponse  token u64 | index u64                    flags 1: ok
  *
- * In the words of the specification: a notification that votes for its receiver is that voter's FOLLOWERINFO (CEPOCH), as
- * its epoch is the accepted one; leaderInfo is LEADERINFO (NEWEPOCH); a session's first propose is DIFF or TRUNC; COMMIT and
- * INFORM are the commit index of propose and ping; the first ping behind the acknowledgement of NEWLEADER is UPTODATE (COMMIT-LD).
+ * Mapping to the specification:
+ * - A notification that votes for its receiver is FOLLOWERINFO (CEPOCH), because it carries the voter's accepted epoch.
+ * - leaderInfo is LEADERINFO (NEWEPOCH).
+ * - The first propose of a session is DIFF or TRUNC.
+ * - The commit index in propose and ping is COMMIT or INFORM.
+ * - The first ping after NEWLEADER is acknowledged is UPTODATE (COMMIT-LD).
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -32,10 +35,10 @@ import { entryHeaderSize, finishWithEntries, readEntries } from "../common/entry
 import type { Entry, Position } from "../engine.ts";
 import type { History } from "./history.ts";
 
-/** What every message says about its sender. */
+/** The sender information included in every message. */
 export interface Envelope {
   readonly epoch: number;
-  /** A number the sender drew when it started: tells a restarted member from the one before. Never 0. */
+  /** A random number chosen at startup, which lets peers detect a restart. Never 0. */
   readonly incarnation: number;
   readonly priority: number;
   readonly untrusted: boolean;
@@ -44,12 +47,12 @@ export interface Envelope {
   readonly leads: boolean;
 }
 
-/** Whom a member would have as leader. */
+/** A member's choice of leader. */
 export interface Vote {
-  /** 0n: nobody it knows of; the history is then its own. */
+  /** The candidate, or 0n for an empty vote. In an empty vote, `history` is the voter's own. */
   readonly leader: MemberId;
   readonly history: History;
-  /** Of the leader: decides between equal histories. */
+  /** The candidate's priority, which breaks ties between equal histories. */
   readonly priority: number;
 }
 
@@ -58,7 +61,7 @@ export interface Notification {
   /** The logical clock of elections: votes of different rounds are not counted together. */
   readonly round: number;
   readonly vote: Vote;
-  /** Not looking: the vote is the leader, or prospective leader, that the sender is with. */
+  /** True if the sender is not looking. `vote` then names its leader or prospective leader. */
   readonly settled: boolean;
 }
 
@@ -66,20 +69,26 @@ export interface AckEpoch {
   readonly type: "ackEpoch";
   readonly session: number;
   readonly history: History;
-  /** This acceptance helps the receiver alone into the epoch. Otherwise the epoch had its leader already. */
+  /**
+   * True if the sender accepted the epoch from the receiver, so that this counts towards the quorum. False if the epoch
+   * already had an established leader.
+   */
   readonly counts: boolean;
 }
 
 export interface Propose {
   readonly type: "propose";
   readonly session: number;
-  /** For that life of the receiver only: a stream goes on from what it told. */
+  /**
+   * The incarnation of the receiver that this message is for. The stream continues from the history that this
+   * incarnation reported.
+   */
   readonly toIncarnation: number;
-  /** Counts the messages of the session from 0: nothing may be missing. */
+  /** The message's sequence number within the session, starting at 0. The receiver uses it to detect gaps. */
   readonly counter: number;
   readonly prevIndex: number;
   readonly prevEpoch: number;
-  /** 0 before the receiver has acknowledged NEWLEADER. */
+  /** The leader's commit index, or 0 until the receiver has acknowledged NEWLEADER. */
   readonly commit: number;
   readonly newLeader: boolean;
   readonly entries: readonly Entry[];
@@ -89,11 +98,12 @@ export interface Ack {
   readonly type: "ack";
   readonly session: number;
   readonly ok: boolean;
-  /** The sender has adopted the epoch: its acknowledgement of NEWLEADER. */
+  /** True if the sender has adopted the epoch. This is its acknowledgement of NEWLEADER. */
   readonly adopted: boolean;
   /**
-   * ok: everything up to this index equals the leader's log and is durable; the epoch is 0. Otherwise a message is missing
-   * or the base is not held: synchronise anew from this entry of the sender's log.
+   * If `ok`, the sender's log matches the leader's and is durable up to this index, and the epoch is 0. Otherwise the
+   * sender missed a message or lacks the session's base entry, and the leader must resynchronise from this entry of the
+   * sender's log.
    */
   readonly position: Position;
 }
@@ -103,15 +113,18 @@ export interface Ping {
   readonly session: number;
   readonly toIncarnation: number;
   readonly round: number;
-  /** The leader's own clock when it sent this; comes back in the answer, so that a lease starts at the sending. */
+  /** The send time on the leader's clock. The pong echoes it, so that the lease is measured from the send time. */
   readonly sentAt: number;
-  /** 0 before the receiver has acknowledged NEWLEADER. */
+  /** The leader's commit index, or 0 until the receiver has acknowledged NEWLEADER. */
   readonly commitIndex: number;
   readonly commitEpoch: number;
-  /** So many messages of the session went out a while ago and are not all acknowledged; 0: nothing is missing. */
+  /**
+   * If acknowledgements are overdue, the number of messages of the session that the receiver should have by now.
+   * Otherwise 0.
+   */
   readonly expectedCount: number;
   readonly wantsResponse: boolean;
-  /** The receiver, in the incarnation named, has again everything it ever acknowledged. */
+  /** True if the receiver, in incarnation `toIncarnation`, has recovered every entry that it ever acknowledged. */
   readonly trusted: boolean;
 }
 
@@ -120,7 +133,7 @@ export interface Pong {
   readonly session: number;
   readonly round: number;
   readonly sentAt: number;
-  /** From the receipt of the ping on, the sender helps nobody else into leadership for this long; 0: no promise. */
+  /** The sender will not support another candidate for this long after receiving the ping. 0 means no promise. */
   readonly promiseMs: number;
 }
 
@@ -138,7 +151,7 @@ export type Message =
   | { readonly type: "readResponse"; readonly token: number; readonly index: number; readonly ok: boolean };
 
 const version = 1;
-/** No group gets here by holding elections; leaves room to go on counting. */
+/** Unreachable through normal elections, and low enough to be incremented safely. */
 const maxEpoch = 2 ** 52;
 export const headerSize = 20;
 
@@ -177,7 +190,7 @@ function writeHeader(envelope: Envelope, type: Message["type"], flags: number, b
   return writer;
 }
 
-/** The message in pieces to be sent one behind the other. The entries' data are pieces of their own, not copied. */
+/** Encodes a message as buffers to be sent in order. Entry payloads are separate buffers and are not copied. */
 export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[] {
   const { type } = message;
   switch (type) {
@@ -265,7 +278,10 @@ function encodePropose(envelope: Envelope, message: Propose): Uint8Array[] {
   return finishWithEntries(writer, entries);
 }
 
-/** @throws DecodeError for anything a sound engine would not have sent. Entry data are views of `bytes`. */
+/**
+ * Decodes a message. Entry payloads are views of `bytes`.
+ * @throws DecodeError for any message that a correct engine would not send.
+ */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);
   const found = reader.u8();

@@ -1,4 +1,4 @@
-/** Which peers a leader hears, and in which of their lives. */
+/** Tracks a leader's contact with its peers and detects their restarts. */
 
 import { recordRestart, recordTrust } from "../common/peer-health.ts";
 import type { Envelope } from "./messages.ts";
@@ -7,9 +7,11 @@ import { sendLeaderInfo } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
 /**
- * Looks at who speaks before what is said. Another incarnation than the known one, if it echoes the newest session, means
- * that the peer restarted: nothing its former life said counts any more, and it is asked to acknowledge the epoch anew.
- * Without that echo it is a voice of a former life. False: what was said does not count.
+ * Records contact with the peer and checks its incarnation. Returns false if the message must be ignored.
+ *
+ * A different incarnation that echoes the current session means that the peer has restarted. Its earlier
+ * acknowledgements are then discarded, and it must acknowledge the epoch again. A different incarnation with another
+ * session is a delayed message from before a restart.
  */
 export function checkIncarnation(
   s: ZabState,
@@ -28,7 +30,7 @@ export function checkIncarnation(
   return true;
 }
 
-/** The peer restarted: begins with it from the start. */
+/** Resets the state of a restarted peer and sends it LEADERINFO again. */
 export function onPeerRestarted(s: ZabState, lead: Leadership, p: Progress): void {
   recordRestart(s, p);
   lead.acceptances.delete(p.id);

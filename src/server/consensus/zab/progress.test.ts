@@ -9,13 +9,13 @@ function progress(): Progress {
 }
 
 describe("a peer's progress", () => {
-  it("begins idle, and takes messages only in a session", () => {
+  it("starts idle, and rejects sends outside a session", () => {
     const p = progress();
     assert.deepEqual([p.state, p.canSend, p.session], ["idle", false, 1]);
     assert.throws(() => p.sent(1, 0), /outside of a session/);
   });
 
-  it("holds a window of messages and bytes open", () => {
+  it("limits in-flight messages by count and bytes", () => {
     const p = progress();
     p.begin(4, true);
     assert.deepEqual([p.next, p.canSend], [5, true]);
@@ -29,7 +29,7 @@ describe("a peer's progress", () => {
     assert.equal(p.acknowledged(6), false);
   });
 
-  it("asks one question while it is not sure of the base", () => {
+  it("allows one in-flight probe until the base entry is confirmed", () => {
     const p = progress();
     p.begin(4, false);
     assert.deepEqual([p.state, p.canSend], ["probe", true]);
@@ -39,7 +39,7 @@ describe("a peer's progress", () => {
     assert.deepEqual([p.state, p.canSend, p.next, p.match], ["replicate", true, 5, 4]);
   });
 
-  it("never sends again what was acknowledged in this life, whatever base is named", () => {
+  it("does not resend entries that this incarnation acknowledged, even from an earlier base", () => {
     const p = progress();
     p.begin(4, true);
     p.sent(9, 1);
@@ -49,7 +49,7 @@ describe("a peer's progress", () => {
     assert.equal(p.next, 10);
   });
 
-  it("is overdue after a heartbeat without an acknowledgement, not before", () => {
+  it("reports a message as overdue only after a full heartbeat interval without an acknowledgement", () => {
     const p = progress();
     p.synced = true;
     p.begin(0, true);
@@ -61,7 +61,7 @@ describe("a peer's progress", () => {
     assert.equal(p.overdue(), 0);
   });
 
-  it("is overdue while NEWLEADER is not acknowledged, though its entries are", () => {
+  it("reports NEWLEADER as overdue until it is acknowledged, even if its entries are acknowledged", () => {
     const p = progress();
     p.begin(3, true);
     p.sent(3, 0);
@@ -72,7 +72,7 @@ describe("a peer's progress", () => {
     assert.equal(p.overdue(), 0);
   });
 
-  it("forgets what a former life acknowledged, and begins a session that life cannot know", () => {
+  it("discards acknowledgements and starts a new session when the peer restarts", () => {
     const p = progress();
     p.incarnation = 7;
     p.synced = true;

@@ -1,17 +1,19 @@
 /**
- * What a leader, established or prospective, knows of one peer, and how much it may send it.
+ * The replication state and flow control that a leader or prospective leader keeps for one peer.
  *
- *             acknowledged the epoch, it is known        it is not sure that the peer
- *             where the histories part                   holds the base
- *      idle ─────────────────────────────▶ replicate      idle ───────────────────▶ probe ──held──▶ replicate
- *        ▲                                    │                                       │
- *        └── link lost, restarted, snapshot ──┴───────────── entries gone ────────────┴──▶ snapshot
- *            sent or failed
+ *     idle ──▶ replicate                    ACKEPOCH received, and the peer is known to have the base entry
+ *     idle ──▶ probe                        ACKEPOCH received, but the peer may lack the base entry
+ *     probe ──▶ replicate                   the peer confirmed the base entry
+ *     idle, probe, replicate ──▶ snapshot   the entries that the peer needs are compacted
+ *     probe, replicate ──▶ idle             the link was lost, or the peer restarted
+ *     snapshot ──▶ idle                     the transfer ended or failed, or the peer restarted
  *
- * idle: the peer gets LEADERINFO until it acknowledges the epoch. probe: one message, to learn whether the base is held.
- * replicate: a pipeline of messages, bounded in number and bytes. snapshot: nothing, a snapshot is on its way.
+ * In idle, the leader sends LEADERINFO until the peer acknowledges the epoch. In probe, it sends one message to check
+ * that the peer has the base entry. In replicate, it pipelines messages, limited by count and bytes. In snapshot, it
+ * sends no entries.
  *
- * A session is one synchronisation and the stream behind it; its messages are counted, so that the peer sees a gap.
+ * A session is one synchronisation and the stream of proposals that follows it. Its messages are numbered, so that the
+ * peer can detect a gap.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -26,23 +28,29 @@ interface NumberedInflight extends Inflight {
 }
 
 interface SessionSetup extends ProgressSetup {
-  /** Numbers sessions: ascending over the whole leadership, also for a peer that leaves and comes back. */
+  /**
+   * Allocates a session number. Numbers increase throughout the leadership, even for a peer that is removed and added
+   * again.
+   */
   readonly newSession: () => number;
 }
 
 export class Progress extends BaseProgress<NumberedInflight> {
   state: ProgressState = "idle";
-  /** Number of the session's next message. */
+  /** The sequence number of the session's next message. */
   counter = 0;
-  /** While discovery runs: the last entry of the peer, which acknowledged the epoch. */
+  /** During discovery, the last entry that the peer reported in ACKEPOCH. Otherwise null. */
   hint: Position | null = null;
-  /** The history of this session ends here, and NEWLEADER is still to be sent; null: it was, or need not be. */
+  /** The index after which NEWLEADER must be sent in this session. Null if it has been sent or is not needed. */
   newLeaderAt: number | null = null;
-  /** It has acknowledged NEWLEADER in its present incarnation: its acknowledgements count. */
+  /**
+   * True once the peer's current incarnation has acknowledged NEWLEADER. Only then do its acknowledgements count
+   * towards commits.
+   */
   synced = false;
 
   readonly #newSession: () => number;
-  /** `counter` at the last timed heartbeat. */
+  /** The value of `counter` at the last periodic heartbeat. */
   #counterAtHeartbeat = 0;
 
   constructor(id: MemberId, setup: SessionSetup) {
@@ -51,7 +59,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
     this.session = setup.newSession();
   }
 
-  /** Whether the peer is in a session that messages may be added to. */
+  /** True if the peer has an active session in which proposals can be sent. */
   get isStreaming(): boolean {
     return this.state === "replicate" || this.state === "probe";
   }
@@ -65,7 +73,9 @@ export class Progress extends BaseProgress<NumberedInflight> {
     return this.state === "replicate" && !this.windowFull;
   }
 
-  /** A message of the session went out: with entries up to `lastIndex`, or empty behind it. */
+  /**
+   * Records a sent message whose entries end at `lastIndex`. For an empty message, `lastIndex` is its previous index.
+   */
   sent(lastIndex: number, bytes: number): void {
     assert(this.isStreaming, `sent to ${this.id.toString(16)} outside of a session`);
     this.addInflight({ counter: this.counter, lastIndex, bytes });
@@ -78,8 +88,8 @@ export class Progress extends BaseProgress<NumberedInflight> {
   }
 
   /**
-   * At a timed heartbeat: how many messages the peer must have got, if any of those that were out at the heartbeat before
-   * is not acknowledged yet; 0: nothing is overdue.
+   * Called at each periodic heartbeat. If a message sent before the previous heartbeat is still unacknowledged, returns
+   * the number of messages sent by then. Returns 0 if nothing is overdue.
    */
   overdue(): number {
     const before = this.#counterAtHeartbeat;
@@ -87,12 +97,12 @@ export class Progress extends BaseProgress<NumberedInflight> {
     if (!this.isStreaming) return 0;
     const oldest = this.oldestInflight;
     const hasUnacknowledged = oldest !== undefined && oldest.counter < before;
-    // An acknowledgement of the same index that came before NEWLEADER must not hide that NEWLEADER was lost.
+    // An earlier acknowledgement of the same index must not hide the loss of NEWLEADER.
     const unadopted = !this.synced && this.state === "replicate" && this.newLeaderAt === null;
     return hasUnacknowledged || unadopted ? before : 0;
   }
 
-  /** A session that the peer has to acknowledge the epoch for. */
+  /** Starts a new session in which the peer must acknowledge the epoch again. */
   becomeIdle(): void {
     this.session = this.#newSession();
     this.state = "idle";
@@ -102,8 +112,9 @@ export class Progress extends BaseProgress<NumberedInflight> {
   }
 
   /**
-   * A session's stream begins behind `base`. What was acknowledged before is durable there and need not be sent again.
-   * @param sure the peer holds the base.
+   * Starts the session's stream after `base`. Entries that the peer has already acknowledged are durable and are not
+   * resent.
+   * @param certain true if the peer is known to have the base entry. Otherwise the leader probes first.
    */
   begin(base: number, certain: boolean): void {
     this.state = certain ? "replicate" : "probe";
@@ -112,7 +123,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
     this.#clear();
   }
 
-  /** A new session, because the peer missed something of this one. */
+  /** Starts a new session after the peer missed a message of the current one. */
   renew(): void {
     this.session = this.#newSession();
     this.#clear();

@@ -21,7 +21,7 @@ const pong = (
 const leaseOptions = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 100 };
 
 describe("read index", () => {
-  it("takes a round of pings that began after the read; all reads of a turn share it", () => {
+  it("needs a heartbeat round that started after the read, and shares it among concurrent reads", () => {
     const harness = new ZabHarness();
     harness.settle();
     const old = harness.tick(100);
@@ -44,7 +44,7 @@ describe("read index", () => {
     assert.deepEqual(pong(harness, 2n, settled).reads, [{ id: 1, index: 2 }]);
   });
 
-  it("is given by a leader that is alone at once, and by nobody who prepares an epoch", () => {
+  it("is granted immediately by a single-voter leader, and refused by a prospective leader", () => {
     const alone = new ZabHarness({ voters: [1n] });
     alone.tick(1);
     for (let i = 0; i < 3; i++) alone.sync();
@@ -54,7 +54,7 @@ describe("read index", () => {
     assert.equal(read(candidate).refused[0]?.reason, "no leader");
   });
 
-  it("is confirmed by no learner and no member under suspicion", () => {
+  it("is not confirmed by a learner or an untrusted member", () => {
     const harness = new ZabHarness({ learners: [4n] });
     harness.settle();
     harness.accept(4n, harness.history, { counts: false });
@@ -64,7 +64,7 @@ describe("read index", () => {
     assert.equal(pong(harness, 2n, effects, 0, true).reads.length, 0);
   });
 
-  it("is not given any more when the leadership ends", () => {
+  it("is refused when leadership is lost", () => {
     const harness = new ZabHarness();
     harness.settle();
     read(harness);
@@ -75,7 +75,7 @@ describe("read index", () => {
     );
   });
 
-  it("is bounded for peers", () => {
+  it("is refused to peers beyond the limit on pending reads", () => {
     const harness = new ZabHarness();
     harness.lead();
     for (let token = 0; token < maxPeerReads; token++) harness.receive(2n, { type: "readRequest", token });
@@ -85,7 +85,7 @@ describe("read index", () => {
 });
 
 describe("a follower's read", () => {
-  it("is asked of the leader, and given back when no answer comes", () => {
+  it("is forwarded to the leader, and refused if no response arrives", () => {
     const harness = new ZabHarness();
     assert.equal(read(harness).refused[0]?.reason, "no leader");
     harness.invite(2n, 2, { leads: true });
@@ -105,7 +105,7 @@ describe("a follower's read", () => {
 });
 
 describe("a lease", () => {
-  it("answers at once, from the sending of the ping on, less the drift; not a moment longer", () => {
+  it("serves reads immediately until the ping's send time plus the promise, minus the clock drift", () => {
     const harness = new ZabHarness({ options: leaseOptions });
     harness.settle();
     const effects = harness.tick(100);
@@ -118,7 +118,7 @@ describe("a lease", () => {
     assert.deepEqual(read(harness, 2).reads, []);
   });
 
-  it("is over for the epoch once somebody was told to take over", () => {
+  it("is not used once a leadership transfer has started", () => {
     const harness = new ZabHarness({ options: leaseOptions });
     harness.settle();
     pong(harness, 2n, harness.tick(100), 1000);
@@ -126,7 +126,7 @@ describe("a lease", () => {
     assert.deepEqual(read(harness).reads, []);
   });
 
-  it("holds in whole groups whatever happens to links, clocks and members", () => {
+  it("serves no stale reads while an isolated leader is replaced", () => {
     const cluster = new Cluster(zabKind, { seed: 21, voters: [1n, 2n, 3n], engine: leaseOptions, reportLinks: true });
     const leader = cluster.elect();
     cluster.run(500);

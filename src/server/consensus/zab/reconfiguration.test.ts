@@ -13,8 +13,8 @@ const change = (set: readonly [MemberId, MemberRole][], remove: readonly MemberI
 const reconfigure = (harness: ZabHarness, requested: MembershipChange): HarnessEffects =>
   harness.step({ type: "reconfigure", id: 4, change: requested, context: new Uint8Array(0) });
 
-describe("a change of membership", () => {
-  it("is refused while it must not or cannot be", () => {
+describe("a membership change", () => {
+  it("is refused with a reason if it is invalid or the member is not ready for it", () => {
     const harness = new ZabHarness({ learners: [4n] });
     const reason = (requested: MembershipChange): string | undefined =>
       reconfigure(harness, requested).refused[0]?.reason;
@@ -31,7 +31,7 @@ describe("a change of membership", () => {
     assert.equal(reason(grow), "change in progress");
   });
 
-  it("is in force from its entry on: the new quorum counts", () => {
+  it("takes effect when appended, so committing it needs a quorum of the new voters", () => {
     const harness = new ZabHarness({ voters: [1n, 2n] });
     harness.settle();
     const { sent } = reconfigure(
@@ -57,7 +57,7 @@ describe("a change of membership", () => {
     assert.deepEqual(harness.engine.status.membership.outgoing, [], "the joint membership is left automatically");
   });
 
-  it("goes through in whole groups: one, several at once, learners, and back", () => {
+  it("adds, promotes, removes and demotes members in a running cluster, one or several at a time", () => {
     const cluster = new Cluster(zabKind, { seed: 31, voters: [1n, 2n, 3n], joiners: [4n, 5n] });
     const steps: [MembershipChange, MemberId[]][] = [
       [change([[4n, "learner"]]), [1n, 2n, 3n]],
@@ -89,7 +89,7 @@ describe("a change of membership", () => {
     }
   });
 
-  it("left half done is finished by the next leader", () => {
+  it("does not leave the cluster in a joint membership if the leader crashes during it", () => {
     const cluster = new Cluster(zabKind, { seed: 32, voters: [1n, 2n, 3n], joiners: [4n, 5n], reportLinks: true });
     const leader = cluster.elect();
     cluster.reconfigure(

@@ -1,4 +1,4 @@
-/** Following: how a member takes up another's leadership, or gives up its own. */
+/** Role transitions: joining a leader, accepting an epoch and stepping down. */
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
@@ -19,14 +19,14 @@ export function setLeader(s: ZabState, leader: MemberId): void {
   }
 }
 
-/** Draws how long silence is borne from now on. */
+/** Picks a new randomized election timeout and restarts the timer. */
 export function resetElectionTimeout(s: ZabState): void {
   const minTimeoutMs = s.options.electionTimeoutMs;
   s.timeoutMs = s.random.between(minTimeoutMs, 2 * minTimeoutMs);
   s.deadline = s.now + s.timeoutMs;
 }
 
-/** A leadership, established or not, is over. */
+/** Ends this member's leadership or its attempt to lead, and refuses the pending reads. */
 export function endLeadership(s: ZabState, reason: string): void {
   if (s.lead === null) return;
   s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} gives up epoch ${s.epoch}: ${reason}`);
@@ -34,7 +34,7 @@ export function endLeadership(s: ZabState, reason: string): void {
   s.lead = null;
 }
 
-/** Waits to be led by whoever will be found. */
+/** Becomes a follower without a leader. */
 export function stepDown(s: ZabState, reason: string): void {
   endLeadership(s, reason);
   s.role = "follower";
@@ -44,9 +44,9 @@ export function stepDown(s: ZabState, reason: string): void {
 }
 
 /**
- * An epoch above all that this member takes part in: nothing of an earlier one is acknowledged any more. Saved before
- * anything is said in it.
- * @param from whom the acceptance helps; 0n: nobody, the epoch has its leader.
+ * Accepts a higher epoch, after which this member acknowledges nothing from earlier epochs. The epoch is persisted
+ * before it is acknowledged.
+ * @param from the prospective leader that proposed the epoch, or 0n if the epoch already has an established leader.
  */
 export function acceptEpoch(s: ZabState, epoch: number, from: MemberId): void {
   assert(epoch > s.epoch, `epoch ${epoch} does not follow ${s.epoch}`);
@@ -56,7 +56,7 @@ export function acceptEpoch(s: ZabState, epoch: number, from: MemberId): void {
   s.saveState();
 }
 
-/** Is with `host` in the epoch it has accepted; what the host sends begins anew. */
+/** Joins `leader`, an established or prospective leader, and resets the stream of proposals. */
 export function join(s: ZabState, leader: MemberId, reason: string): void {
   endLeadership(s, reason);
   s.role = "follower";
@@ -68,11 +68,14 @@ export function join(s: ZabState, leader: MemberId, reason: string): void {
   resetElectionTimeout(s);
 }
 
-/** The host of this epoch was heard: it lives. `leads`: it says that a quorum follows it. */
+/**
+ * Records a message from the joined leader and restarts the election timer. `leads` is true if that leader is
+ * established.
+ */
 export function recordLeaderContact(s: ZabState, leads: boolean): void {
   if (s.role === "preCandidate") s.role = "follower";
   s.lastLeaderContact = s.now;
-  // A dead host's last words may come behind the news of its end: it must be heard once more.
+  // A crashed leader's last messages may arrive after its link is reported lost, so require another message soon.
   s.earlyElectionAt = s.leaderLinkLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
   s.leaderLinkLost = false;
   s.deadline = s.now + s.timeoutMs;

@@ -1,6 +1,6 @@
 /**
- * Known ways in which Zab, or what was made of it, went wrong. Each is named with where it is from; what must come of it is
- * asserted here, and the safety properties look on wherever a whole group takes part.
+ * Known failures of Zab and its implementations. Titles cite the source where there is one. The tests that run a whole
+ * cluster also check the safety properties.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -24,7 +24,7 @@ const logOf = (cluster: Cluster, id: MemberId): string[] => {
   for (let index = firstIndex; index <= lastIndex; index++) zxids.push(`${engine?.entryAt(index)?.epoch}/${index}`);
   return zxids;
 };
-/** All come to hold the same. */
+/** Runs the cluster until the members converge, and asserts that their logs are equal. */
 const assertConverges = (cluster: Cluster, ids: readonly MemberId[] = three): void => {
   cluster.run(200);
   cluster.runUntil(() => cluster.agree(ids), 10_000, "all members have applied the committed entries");
@@ -32,8 +32,8 @@ const assertConverges = (cluster: Cluster, ids: readonly MemberId[] = three): vo
   for (const log of rest) assert.equal(log, first);
 };
 
-describe("order on disk", () => {
-  it("acknowledges NEWLEADER only when the history it names is durable [ZOOKEEPER-3911, -4646, -4685]", () => {
+describe("write ordering", () => {
+  it("acknowledges NEWLEADER only after the history is durable [ZOOKEEPER-3911, -4646, -4685]", () => {
     const harness = new ZabHarness();
     harness.invite(2n, 2);
     harness.sync();
@@ -45,20 +45,20 @@ describe("order on disk", () => {
     assert.ok((first.write?.number ?? 9) < (last.write?.number ?? 0), "the history was written first");
   });
 
-  it("keeps the old current epoch until the history is there; a crash between loses nothing [ZOOKEEPER-4643]", () => {
+  it("keeps the old current epoch until NEWLEADER, even across a crash during synchronisation [ZOOKEEPER-4643]", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
     harness.invite(2n, 3);
     const { write } = harness.stream(2n, 3, { counter: 0, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] });
     assert.deepEqual([write?.truncateFrom, write?.state], [2, null]);
     const { currentEpoch, acceptedEpoch } = decodeHardState(harness.state);
     assert.deepEqual([currentEpoch, acceptedEpoch], [1, 3]);
-    // It comes back with what it has, under the epoch that it had adopted: any member of epoch 2 goes before it.
+    // After the restart it votes with its old current epoch, so any member that adopted epoch 2 ranks higher.
     const restarted = new ZabHarness({ start: { state: harness.state, entries: harness.disk } });
     const [, , vote] = [restarted.take(), null, ofType(restarted.startElection().sent, "notification")[0]];
     assert.deepEqual(vote?.message.vote.history, { epoch: 1, last: { epoch: 2, index: 2 } });
   });
 
-  it("holds while disks are slow and members die in the middle of a synchronisation", () => {
+  it("converges when disks are slow and members crash during synchronisation", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const cluster = createCluster({ seed });
       const leader = cluster.elect();
@@ -76,7 +76,7 @@ describe("order on disk", () => {
   });
 });
 
-describe("the findings of the specification project", () => {
+describe("issues found by ZooKeeper's TLA+ specification project", () => {
   it("1: a follower that joins during writes misses none of them", () => {
     const cluster = createCluster({ joiners: [4n] });
     const leader = cluster.elect();
@@ -88,7 +88,7 @@ describe("the findings of the specification project", () => {
     assertConverges(cluster, [...three, 4n]);
   });
 
-  it("2: a doubled proposal changes nothing", () => {
+  it("2: duplicate proposals have no effect", () => {
     const cluster = createCluster();
     cluster.network.duplicateRate = 1;
     const calls = proposeValues(cluster, cluster.elect(), 1, 2, 3);
@@ -97,7 +97,7 @@ describe("the findings of the specification project", () => {
     assertConverges(cluster);
   });
 
-  it("3: who adopts late is told the newest commit, not the one of the history it was sent", () => {
+  it("3: a follower that adopts the epoch late receives the latest commit index", () => {
     const harness = new ZabHarness();
     harness.settle([2n]);
     harness.accept(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });
@@ -110,7 +110,7 @@ describe("the findings of the specification project", () => {
 });
 
 describe("a follower that is ahead", () => {
-  /** The leader writes more than it can send, and dies. */
+  /** Makes the leader append entries that it cannot replicate, crashes it, and returns its ID. */
   function crashWithUnreplicatedEntries(cluster: Cluster): MemberId {
     const leader = cluster.elect();
     cluster.run(300);
@@ -122,7 +122,7 @@ describe("a follower that is ahead", () => {
     return leader;
   }
 
-  it("is cut back within its epoch when a quorum without it goes on", () => {
+  it("has its unreplicated entries truncated after the other members elect a leader", () => {
     const cluster = createCluster();
     const old = crashWithUnreplicatedEntries(cluster);
     const leader = cluster.elect();
@@ -133,12 +133,12 @@ describe("a follower that is ahead", () => {
     assert.ok(cluster.engine(old).status.lastIndex < tail + 1, "the unreplicated entries are truncated");
   });
 
-  it("is cut back across epochs, to the last entry they share and no further [testCrossEpochTrunc, testNewEpochZxid]", () => {
+  it("converges after its log diverged across several epochs [testCrossEpochTrunc, testNewEpochZxid]", () => {
     const cluster = createCluster({ seed: 12 });
     const first = crashWithUnreplicatedEntries(cluster);
     const second = cluster.elect();
     cluster.run(300);
-    // The second leader's epoch has an entry on its own disk only, too, and the third member goes on with the first.
+    // The second leader also gets an unreplicated entry. The third member then forms a quorum with the first leader.
     cluster.isolate(second);
     proposeValues(cluster, second, 5);
     cluster.run(10);
@@ -151,7 +151,7 @@ describe("a follower that is ahead", () => {
     assertConverges(cluster);
   });
 
-  it("comes to lead, when it is heard: what it has alone is then everybody's", () => {
+  it("wins the election if it is in the quorum, and commits the entries that only it had", () => {
     const cluster = createCluster();
     const old = crashWithUnreplicatedEntries(cluster);
     const [one = 0n, two = 0n] = others(three, old);
@@ -168,7 +168,7 @@ describe("a follower that is ahead", () => {
 });
 
 describe("sessions", () => {
-  it("a gap costs a new session, not an election [ZOOKEEPER-4925: a hole was passed on]", () => {
+  it("a lost proposal is repaired without an election [ZOOKEEPER-4925: a hole in the log was propagated]", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
     const [follower = 0n] = others(three, leader);
@@ -188,7 +188,7 @@ describe("sessions", () => {
     assert.deepEqual([cluster.leader, cluster.engine(leader).status.epoch], [leader, epoch]);
   });
 
-  it("the end of a stream that got lost is found by the next heartbeats", () => {
+  it("heartbeats detect and repair the loss of a stream's last message", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
     const [follower = 0n] = others(three, leader);
@@ -200,11 +200,11 @@ describe("sessions", () => {
     assert.equal(cluster.engine(follower).status.commit, cluster.committed);
   });
 
-  it("a peer that leaves and comes back is not taken for an outdated one", () => {
+  it("a member that is removed and added again does not treat the new session as outdated", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
     const [follower = 0n] = others(three, leader);
-    // Some sessions, so that the number is not the first.
+    // Restart the follower a few times to raise its session number.
     for (let i = 0; i < 3; i++) {
       cluster.restart(follower);
       cluster.run(300);
@@ -216,7 +216,7 @@ describe("sessions", () => {
     assertConverges(cluster);
   });
 
-  it("a hole after a disk that forgot what it acknowledged is filled, and its vote does not count [ZOOKEEPER-4882]", () => {
+  it("a member that lost acknowledged entries is untrusted until it has recovered them [ZOOKEEPER-4882]", () => {
     const cluster = createCluster({ checkDurable: false });
     const leader = cluster.elect();
     const [damaged = 0n] = others(three, leader);
@@ -235,7 +235,7 @@ describe("sessions", () => {
 });
 
 describe("epochs", () => {
-  it("the counter of an epoch is used up: the next begins, under the same leader, and loses nothing [ZOOKEEPER-1277]", () => {
+  it("when the zxid counter is exhausted, the same leader starts the next epoch and loses no entries [ZOOKEEPER-1277]", () => {
     const cluster = new Cluster(zabWith({ entriesPerEpoch: 5 }), { seed: 13, voters: three, reportLinks: true });
     const leader = cluster.elect();
     const { epoch } = cluster.engine(leader).status;
@@ -259,7 +259,7 @@ describe("epochs", () => {
     assert.ok([...counts.values()].every((count) => count <= 5));
   });
 
-  it("a leader that comes back late commits nothing, and tells nobody anything", () => {
+  it("a deposed leader that resumes after a pause commits nothing and does not disrupt the new leader", () => {
     const cluster = createCluster();
     const old = cluster.elect();
     cluster.run(300);
@@ -278,7 +278,7 @@ describe("epochs", () => {
     assertConverges(cluster);
   });
 
-  it("a member that is stuck ahead, in an epoch that nobody leads, is brought back by a new epoch", () => {
+  it("a member that accepted a higher epoch without a leader rejoins in a new epoch", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
     const [stuck = 0n] = others(three, leader);
@@ -294,7 +294,7 @@ describe("epochs", () => {
     assertConverges(cluster);
   });
 
-  it("two who prepare the same epoch: one is established, the other follows it into the same epoch", () => {
+  it("a prospective leader refuses a rival for the same epoch, and follows the rival once that is established", () => {
     const harness = new ZabHarness();
     harness.prepare([2n]);
     const { epoch } = harness.engine.status;
@@ -307,7 +307,7 @@ describe("epochs", () => {
 });
 
 describe("elections", () => {
-  it("elects again with equal histories, every time, and each epoch begins with an entry of its own", () => {
+  it("repeatedly elects a leader among equal histories, and each epoch adds one entry", () => {
     const cluster = createCluster();
     for (let round = 0; round < 6; round++) {
       const leader = cluster.elect();
@@ -321,7 +321,7 @@ describe("elections", () => {
     assert.equal(new Set(epochs).size, epochs.length);
   });
 
-  it("a leader in a minority gives up, and what it took alone is replaced", () => {
+  it("a leader in a minority partition steps down, and its uncommitted entry is overwritten", () => {
     const ids = [1n, 2n, 3n, 4n, 5n];
     const cluster = createCluster({ voters: ids, reportLinks: false });
     const old = cluster.elect();
@@ -340,18 +340,18 @@ describe("elections", () => {
     assert.deepEqual([cluster.isCommitted(committed), cluster.isCommitted(lost)], [true, false]);
   });
 
-  it("the best history on a member that is only heard does not keep the others from electing", () => {
+  it("a member with the best vote that can send but not receive does not block the election", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
     const [best = 0n] = others(three, leader).toReversed();
     cluster.crash(leader);
-    // It says that it should lead, and hears no answer.
+    // The member sends votes for itself but receives no messages.
     for (const id of three) if (id !== best) cluster.network.cutOneWay(id, best);
     cluster.start(leader);
     cluster.runUntil(() => cluster.leader !== 0n && cluster.leader !== best, 30_000, "others elect a leader");
   });
 
-  it("who reaches a quorum leads, though others with better votes reach only it", () => {
+  it("the only member that can reach a quorum wins, even if the others have better votes", () => {
     const ids = [1n, 2n, 3n, 4n, 5n];
     const cluster = createCluster({ voters: ids, reportLinks: false });
     cluster.elect();
@@ -360,7 +360,7 @@ describe("elections", () => {
     cluster.runUntil(() => cluster.leader === 1n && cluster.engine(1n).status.settled, 15_000, "1 leads");
   });
 
-  it("a leader that is heard, but hears nobody, gives up [Howard and Abraham 2020]", () => {
+  it("a leader that can send but not receive is replaced [Howard and Abraham 2020]", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
     cluster.run(500);
@@ -368,7 +368,7 @@ describe("elections", () => {
     cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 20_000, "another member leads");
   });
 
-  it("a leader is not kept in office by members that look for one because they do not hear it", () => {
+  it("notifications from a member that cannot receive from the leader do not count towards the leader's quorum", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
     cluster.run(500);
@@ -380,7 +380,7 @@ describe("elections", () => {
     cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 20_000, "another member leads");
   });
 
-  it("a leader that is voted out hands over, and one that was removed disturbs nobody", () => {
+  it("a leader that removes itself is replaced, and does not disrupt the cluster after a restart", () => {
     const cluster = createCluster();
     const old = cluster.elect();
     cluster.reconfigure(old, { set: [], remove: [old] });

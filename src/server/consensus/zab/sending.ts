@@ -1,4 +1,7 @@
-/** What a leader sends its followers: invitations, proposals, pings, and the wish for a snapshot where entries are forgotten. */
+/**
+ * The messages that a leader sends: LEADERINFO, proposals and pings. Also requests snapshots for followers that need
+ * compacted entries.
+ */
 
 import { entryOverheadBytes } from "../common/entry-log.ts";
 import { formatId } from "../common/format-id.ts";
@@ -10,19 +13,25 @@ import type { Leadership, ZabState } from "./state.ts";
 
 const noEntries: readonly Entry[] = Object.freeze([]);
 
-/** LEADERINFO. A prospective leader asks voters only; nobody is asked before this member's own acceptance is durable. */
+/**
+ * Sends LEADERINFO once this member's own acceptance of the epoch is durable. A prospective leader sends it only to
+ * voters.
+ */
 export function sendLeaderInfo(s: ZabState, lead: Leadership, p: Progress): void {
   if (lead.phase !== "broadcast" && !isVoter(s.memberships.active, p.id)) return;
   const after = lead.phase === "discovery" ? lead.ownWrite : 0;
   s.send(p.id, { type: "leaderInfo", session: p.session, transfer: lead.transferred }, after);
 }
 
-/** How far a peer gets the log: a learner what is committed (INFORM), others everything (PROPOSE). */
+/**
+ * Returns the last index to send to the peer. Learners receive only committed entries (INFORM), and other peers the
+ * whole log (PROPOSE).
+ */
 export function lastIndexToSend(s: ZabState, p: Progress): number {
   return p.learner && p.departing === null ? s.commit : s.log.lastIndex;
 }
 
-/** Sends a peer what its window has room for. A session's first message goes out in any case. */
+/** Sends as many proposals as the peer's window allows. A session's first message is sent even if it has no entries. */
 export function sendProposals(s: ZabState, lead: Leadership, p: Progress): void {
   const burstEnd = p.burstEnd(s.options.maxMessageBytes);
   while (
@@ -34,7 +43,7 @@ export function sendProposals(s: ZabState, lead: Leadership, p: Progress): void 
   }
 }
 
-/** Sends the next message of the session. False: a snapshot must do. */
+/** Sends the session's next message. Returns false if the entries are compacted and the peer needs a snapshot. */
 function sendPropose(s: ZabState, lead: Leadership, p: Progress): boolean {
   const prevIndex = p.next - 1;
   const prevEpoch = s.log.epochAt(prevIndex);
@@ -43,7 +52,7 @@ function sendPropose(s: ZabState, lead: Leadership, p: Progress): boolean {
     return false;
   }
   const isProbe = p.state === "probe";
-  // NEWLEADER comes between the history and what is proposed behind it.
+  // NEWLEADER separates the history from later proposals, so a message must not span it.
   const entries = isProbe ? noEntries : entriesUpTo(s, p.next, p.newLeaderAt ?? lastIndexToSend(s, p));
   const last = entries.at(-1)?.index ?? prevIndex;
   const newLeader = !isProbe && p.newLeaderAt !== null && last >= p.newLeaderAt;
@@ -74,10 +83,10 @@ function entriesUpTo(s: ZabState, from: number, to: number): readonly Entry[] {
   return last !== undefined && last.index > to ? entries.slice(0, to - from + 1) : entries;
 }
 
-/** The entries a peer needs are forgotten: asks for a snapshot to be sent, if the peer is there to take it. */
+/** Requests a snapshot for a peer that needs compacted entries, if the peer has been in contact recently. */
 export function requestSnapshot(s: ZabState, lead: Leadership, p: Progress): void {
   if (p.lastResponseAt < s.now - s.options.electionTimeoutMs) {
-    // Nobody listens: it is asked for its acknowledgement of the epoch until it is back.
+    // The peer is unreachable. Send LEADERINFO instead until it responds.
     p.becomeIdle();
     sendLeaderInfo(s, lead, p);
     return;
@@ -92,7 +101,7 @@ export function requestSnapshot(s: ZabState, lead: Leadership, p: Progress): voi
   });
 }
 
-/** Starts a round. All reads that arrived before it are confirmed by it. */
+/** Starts a heartbeat round, which confirms all reads that arrived before it. */
 export function startRound(s: ZabState, lead: Leadership): void {
   lead.heartbeatRound++;
   lead.reads.batch(lead.heartbeatRound, s.commit);
@@ -100,7 +109,10 @@ export function startRound(s: ZabState, lead: Leadership): void {
     if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: 0 });
 }
 
-/** The timed round: also asks for what is overdue, and invites whoever has not acknowledged the epoch. */
+/**
+ * Sends the periodic heartbeat round. Also reports overdue acknowledgements, and resends LEADERINFO to peers that have
+ * not acknowledged the epoch.
+ */
 export function sendHeartbeats(s: ZabState, lead: Leadership): void {
   lead.nextHeartbeat = s.now + s.options.heartbeatIntervalMs;
   lead.heartbeatRound++;
@@ -111,7 +123,7 @@ export function sendHeartbeats(s: ZabState, lead: Leadership): void {
   }
 }
 
-/** Tells the commit index, to who has adopted the epoch; asks for an answer if `answer`. */
+/** Sends a ping, which includes the commit index if the peer has adopted the epoch. `wantsResponse` requests a pong. */
 export function sendPing(
   s: ZabState,
   lead: Leadership,
@@ -135,9 +147,10 @@ export function sendPing(
 }
 
 /**
- * Whether an untrusted peer may be believed again. It may have lost acknowledged entries and knows not which. By now a
- * quorum *without it* has confirmed this leadership and committed all the leader held when the peer returned; every
- * entry that its lost acknowledgements helped to commit is among those, and the peer holds them again.
+ * Returns true if an untrusted peer can be trusted again. The peer may have lost acknowledged entries without knowing
+ * which. It has recovered once a quorum that excludes it has confirmed this leadership and committed every entry that
+ * the leader had when the peer returned, and the peer has those entries. They include every entry that its lost
+ * acknowledgements helped to commit.
  */
 function isRecovered(s: ZabState, lead: Leadership, p: Progress): boolean {
   const { recovery } = p;

@@ -5,7 +5,7 @@ import { type Arrival, classifyArrival, type Stream } from "./session.ts";
 describe("a stream", () => {
   const stream = (broken = false): Stream => ({ session: 5, expected: 3, match: 9, broken });
 
-  it("places each message by its session and number", () => {
+  it("classifies each message by its session and sequence number", () => {
     const cases: [Stream | null, session: number, counter: number, Arrival][] = [
       [null, 5, 0, "first"],
       [null, 5, 1, "gap"],

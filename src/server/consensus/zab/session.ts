@@ -1,24 +1,27 @@
 /**
- * The follower's end of a session: what has come of the stream that its host sends, and whether anything is missing.
+ * The follower's side of a session: tracks the leader's stream of proposals and detects gaps.
  *
- * Zab takes channels for granted that lose nothing and keep the order. Ours may drop, double and reorder, so every message
- * of a session is counted. A gap costs a new session, begun from what this member has; it costs no election.
+ * Zab assumes reliable FIFO channels. This transport may drop, duplicate and reorder messages, so each message of a
+ * session has a sequence number. A gap causes a new session that starts from the follower's log, but no election.
  */
 
 export interface Stream {
   readonly session: number;
-  /** The counter of the next message. */
+  /** The sequence number of the next expected message. */
   expected: number;
-  /** Everything up to here equals the host's log. */
+  /** The log matches the leader's up to this index. */
   match: number;
-  /** A message is missing, or the base is not held: nothing counts until the next session. */
+  /** True if a message is missing or the log lacks the base entry. The rest of the session is then ignored. */
   broken: boolean;
 }
 
-/** What a message of the host is to the stream. */
+/** How an incoming message relates to the stream. */
 export type Arrival = "first" | "next" | "duplicate" | "gap" | "outdated";
 
-/** Where a message belongs. `stream` null: no session has begun in this life and epoch. */
+/**
+ * Classifies a message by its session and sequence number. `stream` is null if no session has started in this
+ * incarnation and epoch.
+ */
 export function classifyArrival(stream: Stream | null, session: number, counter: number): Arrival {
   if (stream === null || session > stream.session) return counter === 0 ? "first" : "gap";
   if (session < stream.session) return "outdated";

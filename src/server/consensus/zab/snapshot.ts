@@ -1,4 +1,4 @@
-/** Bringing a peer forward with a whole state instead of entries, and being brought forward (SNAP). */
+/** Sending and receiving snapshots (SNAP), for followers that cannot catch up from the log. */
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
@@ -9,21 +9,21 @@ import { acceptEpoch, stepDown } from "./role.ts";
 import { sendLeaderInfo } from "./sending.ts";
 import type { ZabState } from "./state.ts";
 
-/** The snapshot reached the peer, or did not. A new session finds out what the peer has now. */
+/** Handles the end of a snapshot transfer, successful or not. A new session then determines what the peer has. */
 export function onSnapshotSent(s: ZabState, to: MemberId, index: number, ok: boolean): void {
   const { lead } = s;
   const p = lead?.progress.get(to);
   if (lead === null || p === undefined || p.state !== "snapshot") return;
   p.becomeIdle();
-  // After a failure the next heartbeat is soon enough: no busy retry.
+  // After a failure, wait for the next heartbeat to avoid a busy retry loop.
   if (ok) sendLeaderInfo(s, lead, p);
   else s.notice("warn", `a snapshot did not reach ${formatId(to)}: retrying`, { peer: formatId(to), index });
 }
 
 /**
- * A snapshot from a leader is on disk. It is a state every leader's history leads through, whatever became of the leader
- * that sent it; but it must be ahead of what is committed here. It says nothing of which epoch was adopted: the current
- * epoch stays, and claims less than is there until NEWLEADER.
+ * Handles a snapshot that has been received and stored. A snapshot is a prefix of every later leader's history, so it
+ * is valid even if its sender has been deposed. It is installed only if it is ahead of the commit index. It does not
+ * imply that an epoch was adopted, so `currentEpoch` stays unchanged, and understates the history, until NEWLEADER.
  */
 export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: SnapshotMeta): void {
   assert(s.applied <= s.commit, "applied is beyond commit");
@@ -36,7 +36,7 @@ export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: Snapsh
   }
   if (s.lead !== null) return;
   if (s.log.contains(snapshot)) {
-    // All entries are here; only their commitment was not known.
+    // The log already has all the entries, so only the commit index needs to advance.
     advanceCommit(s, snapshot.index);
     return;
   }
@@ -47,7 +47,7 @@ export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: Snapsh
   }
   installSnapshot(s, from, snapshot);
   s.writes.restarted(snapshot);
-  // What was gathered before speaks of a log that is gone.
+  // The queued acknowledgement and the stream refer to the log that was just replaced.
   s.ack = null;
   if (s.stream !== null) s.stream.broken = true;
 }

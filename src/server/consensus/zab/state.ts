@@ -14,40 +14,49 @@ import { encodeMessage, type Message, type Vote } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import type { Stream } from "./session.ts";
 
-/** What a Zab engine can be told beside the options that all engines share. */
+/** Zab-specific settings, in addition to the options that all engines share. */
 export interface ZabLimits {
-  /** The most entries a leader proposes in one epoch, at least 2; then it begins the next one. */
+  /** The maximum number of entries that a leader proposes before it starts a new epoch. At least 2. */
   readonly entriesPerEpoch: number;
 }
 
-/** The width of the counter in a zxid. */
+/** The default matches the 32-bit counter of a zxid. */
 export const defaultLimits: ZabLimits = { entriesPerEpoch: 2 ** 32 - 1 };
 
 /**
- * discovery: members are asked to accept the epoch. synchronisation: a quorum did; they get this member's history.
- * broadcast: a quorum has adopted it, this member leads.
+ * In discovery, members are asked to accept the epoch. In synchronisation, a quorum has accepted it and receives this
+ * member's history. In broadcast, a quorum has adopted that history and this member is the leader.
  */
 export type Phase = "discovery" | "synchronisation" | "broadcast";
 
-/** What exists only while leading, or preparing to. */
+/** State that exists only on a leader or prospective leader. */
 export interface Leadership extends BaseLeadership<Progress> {
   phase: Phase;
-  /** The leader before wished it: members need not be free of it to help. */
+  /**
+   * True if the previous leader requested a transfer, so members may accept the epoch although they still have a
+   * leader.
+   */
   readonly transferred: boolean;
-  /** The write that makes the accepted epoch, then the current epoch, durable here: this member's own acknowledgement. */
+  /**
+   * The number of the write that persists the accepted epoch (in discovery) or the current epoch (afterwards). It
+   * serves as this member's own acknowledgement.
+   */
   ownWrite: number;
-  /** discovery: who accepted the epoch from this member, and who refused to. */
+  /** The responses during discovery: true if the member accepted the epoch from this member, false if it refused. */
   readonly acceptances: Map<MemberId, boolean>;
-  /** From synchronisation on: the last index of the history that the epoch begins with. Entries behind it are its own. */
+  /**
+   * The last index of the epoch's initial history, fixed when synchronisation starts. Later entries belong to this
+   * epoch.
+   */
   historyIndex: number;
-  /** The newest session with anybody. */
+  /** The last session number allocated to any peer. */
   sessions: number;
 }
 
-/** What a voter said in the running round. */
+/** A voter's vote in the current round. */
 export interface Ballot {
   readonly vote: Vote;
-  /** The epoch it has accepted: the next one must be higher. */
+  /** The voter's accepted epoch. The new epoch must be higher. */
   readonly acceptedEpoch: number;
 }
 
@@ -55,39 +64,48 @@ export class ZabState extends EngineState<Leadership> {
   readonly limits: ZabLimits;
 
   acceptedFrom: MemberId;
-  /** The epoch whose leader's history the log holds. */
+  /** The last epoch whose leader's history this member adopted. */
   currentEpoch: number;
 
-  /** Whom it acknowledged `epoch` to in this life: the epoch's leader, established or prospective; 0n: nobody. */
+  /** The established or prospective leader to which this incarnation acknowledged `epoch`, or 0n if there is none. */
   joinedLeader: MemberId = 0n;
-  /** When the host was last heard; -Infinity: it has given up. */
+  /** The time of the last message from `joinedLeader`. -Infinity initially and after stepping down. */
   lastLeaderContact: number = Number.NEGATIVE_INFINITY;
   leaderLinkLost = false;
-  /** What the host sends; null: its first message has not come yet. */
+  /** The stream of proposals from `joinedLeader`. Null until its first message arrives. */
   stream: Stream | null = null;
 
-  /** When silence is no longer borne, drawn anew each time that something begins. */
+  /** The randomized election timeout and its deadline. A new timeout is picked for each round, epoch or role change. */
   timeoutMs = 0;
   deadline = 0;
-  /** A search ahead of the timeout: the link to the leader broke, or the group starts. */
+  /**
+   * When to start an election ahead of the timeout, after the leader's link broke or at cluster startup. Null if none
+   * is scheduled.
+   */
   earlyElectionAt: number | null = null;
 
-  /** The logical clock of elections, this member's vote in the round (0n: for nobody), and the others'. */
+  /** The election round (a logical clock), this member's vote in it (leader 0n if empty), and the votes received. */
   round = 0;
   vote: Vote = { leader: 0n, history: { epoch: 0, last: { epoch: 0, index: 0 } }, priority: 0 };
   readonly ballots: Map<MemberId, Ballot> = new Map();
   nextNotification = 0;
-  /** Epochs that it prepared in vain since there was a leader, and until when it does not vote for itself therefore. */
+  /**
+   * The number of failed attempts to lead since a leader was last known. This member does not vote for itself before
+   * `backoffUntil`.
+   */
   failures = 0;
   backoffUntil: number = Number.NEGATIVE_INFINITY;
-  /** It heard too few voters in the last round: until it hears a quorum it does not vote for itself. */
+  /**
+   * True if this member received votes from less than a quorum in the last round. It does not vote for itself until
+   * that changes.
+   */
   isCutOff = false;
-  /** Not before this time is another leader asked to be let in. */
+  /** The earliest time for the next FOLLOWERINFO to a leader that a peer has reported. */
   nextJoinRequestAt: number = Number.NEGATIVE_INFINITY;
-  /** Peers whose link broke and that were not heard since: no leaders. */
+  /** Peers whose link broke and that have sent nothing since. This member does not vote for them. */
   readonly disconnected: Set<MemberId> = new Set();
 
-  /** The acknowledgement to send at the end of the turn; none of an earlier epoch outlives it. */
+  /** The acknowledgement to send at the end of this event-loop iteration. Cleared when the epoch changes. */
   ack: { readonly to: MemberId; readonly session: number; index: number } | null = null;
 
   constructor(options: EngineOptions, limits: ZabLimits, start: EngineStart, now: number) {
@@ -98,7 +116,7 @@ export class ZabState extends EngineState<Leadership> {
     this.currentEpoch = saved.currentEpoch;
   }
 
-  /** Whether a leader has committed an entry of its own epoch. */
+  /** True if this member is the leader and has committed an entry of its own epoch. */
   get settled(): boolean {
     const { leading } = this;
     return leading !== null && this.commit > leading.historyIndex;
@@ -115,7 +133,10 @@ export class ZabState extends EngineState<Leadership> {
     return encodeHardState({ acceptedEpoch, acceptedFrom, currentEpoch, commit, untrusted, promiseMs });
   }
 
-  /** Queues a message. `after`: the write that must be durable first; 0: none. */
+  /**
+   * Queues a message. `after` is the number of the write that must be durable before it is sent, or 0 to send it
+   * immediately.
+   */
   send(to: MemberId, message: Message, after = 0): void {
     assert(to !== this.id, "a member sends no message to itself");
     const envelope = {

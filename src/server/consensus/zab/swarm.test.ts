@@ -1,7 +1,7 @@
 /**
- * Random lives of whole clusters under Zab; more of them with
+ * Randomized simulations of whole Zab clusters. To run more seeds:
  *
- *     QUORATE_SEEDS=1000:5000 node --test src/server/consensus/zab/swarm.test.ts      5000 seeds from 1000 on
+ *     QUORATE_SEEDS=1000:5000 node --test src/server/consensus/zab/swarm.test.ts      5000 seeds, starting at 1000
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -11,11 +11,11 @@ import { zabKind, zabWith } from "./kind.ts";
 const [first = 1, count = 200] = (process.env.QUORATE_SEEDS ?? "1:200").split(":").map(Number);
 
 describe("swarm", () => {
-  it("the same seed is the same run", () => {
+  it("is deterministic for a given seed", () => {
     assert.deepEqual(runSwarm(zabKind, drawPlan(7)), runSwarm(zabKind, drawPlan(7)));
   });
 
-  it(`zab survives seeds ${first} to ${first + count - 1}, every fifth with epochs that are soon used up`, () => {
+  it(`zab passes seeds ${first} to ${first + count - 1}, every fifth with frequent epoch rollovers`, () => {
     assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
     let committed = 0;
     let reads = 0;
@@ -25,7 +25,7 @@ describe("swarm", () => {
       committed += result.committed;
       reads += result.reads;
     }
-    // A swarm in which nothing happens proves nothing.
+    // Guard against runs that pass only because they made no progress.
     assert.ok(committed > 10 * count && reads > 5 * count, `${committed} entries and ${reads} reads in ${count} runs`);
   });
 });

@@ -8,7 +8,10 @@ import { encodeMessage } from "./messages.ts";
 import { commonPoint } from "./synchronisation.ts";
 import { command, type HarnessEffects, logOf, ofType, ZabHarness } from "./testing/harness.ts";
 
-/** Two histories that a group can come to: what they share, then what each has alone. An epoch has one leader's run. */
+/**
+ * Two histories that can occur in a cluster, given as the epoch of each entry. They share the prefix `common` and then
+ * diverge. All entries of an epoch come from one leader.
+ */
 interface Pair {
   readonly common: readonly number[];
   readonly leader: readonly number[];
@@ -18,10 +21,11 @@ interface Pair {
 const pairs: fc.Arbitrary<Pair> = fc
   .record({
     common: fc.array(fc.nat(2), { minLength: 1, maxLength: 6 }),
-    // Who goes on in the last common epoch; both would still be common.
+    // The log that has extra entries in the last common epoch. If both had them, they would be part of the common
+    // prefix.
     extendedLog: fc.constantFrom("leader", "follower", "nobody"),
     more: fc.nat(3),
-    // Later epochs, each with one leader: which of the two has it, and how many entries.
+    // Each later epoch appears in only one of the logs: which one, and with how many entries.
     later: fc.array(fc.record({ onLeader: fc.boolean(), entries: fc.integer({ min: 1, max: 4 }) }), { maxLength: 6 }),
   })
   .map(({ common: steps, extendedLog, more, later }) => {
@@ -38,11 +42,11 @@ const pairs: fc.Arbitrary<Pair> = fc
 
 const epochsOf = (entries: readonly { readonly epoch: number }[]): number[] => entries.map(({ epoch }) => epoch);
 
-/** What a leader and one follower say to each other, delivered until nothing is left; every write is durable at once. */
+/** Delivers messages between a leader and one follower until none are left. Every write is durable immediately. */
 class Pairing {
   readonly leader: ZabHarness;
   readonly follower: ZabHarness;
-  /** Messages with entries, or asking for the base. */
+  /** The number of propose messages delivered, including probes. */
   streamed = 0;
   readonly #watch: (effects: HarnessEffects) => void;
 
@@ -62,7 +66,7 @@ class Pairing {
     this.follower.take();
   }
 
-  /** The leader's epoch is accepted by a third; then the follower comes, whatever it holds. */
+  /** Has a third member accept the leader's epoch, and then synchronises the follower. */
   run(): void {
     const history = { epoch: 0, last: { epoch: 1, index: 1 } };
     const effects = this.#lead(history);
@@ -105,7 +109,7 @@ class Pairing {
 }
 
 describe("the common point of two histories", () => {
-  it("is the last entry they share whenever it is sure, and never before it", () => {
+  it("is the last shared entry if certain, and otherwise not before it", () => {
     fc.assert(
       fc.property(pairs, ({ common, leader, follower }) => {
         const start = { epoch: 0, index: 0 };
@@ -122,7 +126,7 @@ describe("the common point of two histories", () => {
     );
   });
 
-  it("is out of reach where the leader has forgotten what the peer needs", () => {
+  it("is null if the leader has compacted the entries that the peer needs", () => {
     const log = new EntryLog({ epoch: 3, index: 10 }, [command(3, 11), command(5, 12)]);
     assert.equal(commonPoint(log, { epoch: 3, index: 9 }), null);
     assert.deepEqual(commonPoint(log, { epoch: 3, index: 10 }), { index: 10, certain: true });
@@ -131,7 +135,7 @@ describe("the common point of two histories", () => {
     assert.deepEqual(commonPoint(log, { epoch: 5, index: 14 }), { index: 12, certain: true });
   });
 
-  it("is the beginning where nothing else is", () => {
+  it("is index 0 if the logs share no entry", () => {
     const log = new EntryLog({ epoch: 0, index: 0 }, [command(3, 1)]);
     assert.deepEqual(commonPoint(log, { epoch: 0, index: 0 }), { index: 0, certain: true });
     assert.deepEqual(commonPoint(log, { epoch: 2, index: 7 }), { index: 0, certain: true });
@@ -139,7 +143,7 @@ describe("the common point of two histories", () => {
 });
 
 describe("synchronisation", () => {
-  it("brings a follower with any history to the leader's, and drops nothing that they share", () => {
+  it("makes any follower's log equal to the leader's without truncating shared entries", () => {
     fc.assert(
       fc.property(pairs, (pair) => {
         const pairing: Pairing = new Pairing(pair, () => {
@@ -160,7 +164,7 @@ describe("synchronisation", () => {
     );
   });
 
-  it("makes the history durable before the current epoch, or with it", () => {
+  it("persists the history before the current epoch, or in the same write", () => {
     fc.assert(
       fc.property(pairs, (pair) => {
         let adopted = false;
@@ -180,7 +184,7 @@ describe("synchronisation", () => {
     );
   });
 
-  it("needs one message where the histories are equal", () => {
+  it("needs only one message if the histories are equal", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
     harness.prepare();
     const { sent } = harness.accept(2n, { epoch: 1, last: { epoch: 1, index: 3 } });
@@ -190,7 +194,7 @@ describe("synchronisation", () => {
     assert.deepEqual([counter, prevIndex, newLeader, entries.length, commit], [0, 3, true, 0, 0]);
   });
 
-  it("sends NEWLEADER between the history and what is proposed behind it", () => {
+  it("sends NEWLEADER after the history and before later proposals", () => {
     const harness = new ZabHarness({ options: { maxMessageBytes: 1 } });
     harness.settle([2n]);
     for (let i = 0; i < 3; i++) harness.propose();
@@ -204,7 +208,7 @@ describe("synchronisation", () => {
     );
   });
 
-  it("asks for a snapshot where the entries are forgotten, and goes on behind it", () => {
+  it("requests a snapshot if the entries are compacted, and resumes replication after it", () => {
     const harness = new ZabHarness({ epochs: [1, 1, 1] });
     harness.settle([2n]);
     const { status } = harness.engine;

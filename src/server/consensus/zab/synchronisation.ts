@@ -1,22 +1,24 @@
 /**
- * Phase 2: everybody takes over the leader's history, and the leader is established when a quorum has.
+ * Phase 2, synchronisation: followers adopt the leader's history. The leader is established once a quorum has done so.
  *
- * A session begins where both histories agree and sends what follows in the leader's (DIFF); where the follower has
- * something else, that goes (TRUNC); where the leader has forgotten what is needed, a snapshot comes first (SNAP). The
- * message that completes the history carries NEWLEADER. The follower then adopts the epoch: history durable, current epoch
- * durable, acknowledgement, in this order; the last two by the write that the acknowledgement waits for.
+ * A session starts at the last entry that both histories share and sends the leader's later entries (DIFF). Conflicting
+ * entries on the follower are truncated (TRUNC). If the leader has compacted the entries, it sends a snapshot first
+ * (SNAP). The message that completes the history carries NEWLEADER. The follower then persists the history, persists
+ * the current epoch and acknowledges, in that order. The acknowledgement waits for the write that stores the epoch.
  *
- * Where they agree. The peer names an entry that it holds. If the leader holds it, that is the place. Else its last
- * entry of at most that epoch: with the same epoch, the peer must hold it (an epoch's entries are one leader's run). With
- * an earlier one the peer may have another history there; then the first message is empty and asks (probe), and each
- * refusal leads back by an epoch at least.
+ * Finding the common point. The follower reports one of its entries. If the leader has that entry, it is the common
+ * point. Otherwise the leader takes its own last entry of at most that epoch. If the epochs are equal, the follower
+ * must have that entry, because all entries of an epoch come from one leader. If the leader's entry is from an earlier
+ * epoch, the follower's log may differ there. The first message is then an empty probe, and each rejection moves back
+ * by at least one epoch.
  *
- * TRUNC across epochs. ZooKeeper must not cut a follower back over the beginning of an epoch, because the zxid (e, 0) that
- * the cut would name is no transaction, and what is compared is numbers. Here a base is a dense index with the epoch of
- * the entry there, and the follower cuts by itself, only where an entry of the leader's contradicts its own, or what lies
- * beyond NEWLEADER. So what stays is at each moment a prefix of some leader's history, never shorter than the common one, and
- * what goes was never committed: the quorum that accepted the epoch does not know it, or the leader's history would hold
- * it. A crash in the middle leaves such a prefix under the old current epoch, which claims no more than is there.
+ * TRUNC across epochs. ZooKeeper cannot truncate a follower across the start of an epoch, because it compares zxids
+ * numerically and the truncation point (e, 0) is not a transaction. Here the base is a contiguous index plus the epoch
+ * of its entry, and the follower truncates on its own: only at an entry that conflicts with the leader's, or beyond
+ * NEWLEADER. The remaining log is therefore always a prefix of some leader's history, and never shorter than the common
+ * prefix. Truncated entries were never committed, or else the quorum that accepted the epoch would have them and so
+ * would the leader. A crash during synchronisation leaves such a prefix with the old current epoch, which does not
+ * overstate the history.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -31,28 +33,31 @@ import { setLeader } from "./role.ts";
 import { lastIndexToSend, requestSnapshot, sendHeartbeats, sendPing } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
-/** Where a peer goes on. */
+/** The entry after which a peer's synchronisation starts. */
 export interface CommonPoint {
   readonly index: number;
-  /** The peer holds it for certain; otherwise it is to be asked. */
+  /** True if the peer is known to have the entry. Otherwise the leader must probe. */
   readonly certain: boolean;
 }
 
 /**
- * The last entry that a leader's log shares, or may share, with a log that holds `hint`. Null: what the peer needs is
- * forgotten here.
+ * Returns the last entry that the leader's log shares, or may share, with a log that contains `hint`. Returns null if
+ * the entries that the peer needs are compacted.
  */
 export function commonPoint(log: EntryLog, hint: Position): CommonPoint | null {
   if (hint.index < log.base.index) return null;
   if (log.contains(hint)) return { index: hint.index, certain: true };
   const index = log.findConflictByEpoch(hint.index, hint.epoch);
   const epoch = log.epochAt(index) as number;
-  // Nothing that is still here is old enough; before the first entry of all, all logs agree.
+  // No retained entry is old enough. That requires a snapshot, except at index 0, where all logs match.
   if (epoch > hint.epoch) return index === 0 ? { index, certain: true } : null;
   return { index, certain: epoch === hint.epoch || index === 0 };
 }
 
-/** A quorum has accepted the epoch: adopts it, and brings everybody who accepted it to this history. */
+/**
+ * Called when a quorum has accepted the epoch. Adopts the epoch and starts a session with each peer that has
+ * acknowledged it.
+ */
 export function startSynchronisation(s: ZabState, lead: Leadership): void {
   lead.phase = "synchronisation";
   lead.historyIndex = s.log.lastIndex;
@@ -65,7 +70,9 @@ export function startSynchronisation(s: ZabState, lead: Leadership): void {
   for (const p of lead.progress.values()) if (p.hint !== null) startSession(s, lead, p, p.hint);
 }
 
-/** A peer that holds `hint` gets a stream; its messages go out at the end of the turn. */
+/**
+ * Starts a stream for a peer whose log contains `hint`. The messages are sent at the end of the event-loop iteration.
+ */
 export function startSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
   const common = commonPoint(s.log, hint);
   if (common === null) return requestSnapshot(s, lead, p);
@@ -73,20 +80,23 @@ export function startSession(s: ZabState, lead: Leadership, p: Progress, hint: P
   p.newLeaderAt = p.synced ? null : Math.max(lastIndexToSend(s, p), p.next - 1);
 }
 
-/** The peer misses something, or does not hold what the session began with. */
+/** Starts a new session after the peer reported a gap or a missing base entry. */
 export function restartSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
   if (!p.isStreaming) return;
   p.renew();
   startSession(s, lead, p, hint);
 }
 
-/** A peer has adopted the epoch. A leader that is established tells it the newest commit (UPTODATE). */
+/** Records that a peer has adopted the epoch. An established leader replies with its latest commit index (UPTODATE). */
 export function onAdopted(s: ZabState, lead: Leadership, p: Progress): void {
   p.synced = true;
   if (lead.phase === "broadcast") sendPing(s, lead, p, { wantsResponse: false, expectedCount: 0 });
 }
 
-/** Leads, if a quorum has adopted the history durably. This member's own adoption counts from when it is durable. */
+/**
+ * Becomes the established leader if a quorum has durably adopted the history. This member's own adoption counts once it
+ * is durable.
+ */
 export function maybeBecomeLeader(s: ZabState, lead: Leadership): void {
   if (lead.phase !== "synchronisation") return;
   const adopted = (id: MemberId): boolean => {
@@ -103,7 +113,7 @@ export function maybeBecomeLeader(s: ZabState, lead: Leadership): void {
   s.notice("info", `won the election: a quorum has adopted epoch ${s.epoch}`, {
     voters: s.memberships.active.voters.map(formatId),
   });
-  // The history is committed by its adoption alone.
+  // Adoption by a quorum is enough to commit the history.
   maybeCommit(s, lead);
   appendAsLeader(s, lead, EntryKind.noop, new Uint8Array(0));
   sendHeartbeats(s, lead);

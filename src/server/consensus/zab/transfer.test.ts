@@ -6,8 +6,8 @@ import { type HarnessEffects, ofType, ZabHarness } from "./testing/harness.ts";
 
 const transfer = (harness: ZabHarness, to: bigint): HarnessEffects => harness.step({ type: "transfer", id: 9, to });
 
-describe("handing leadership over", () => {
-  it("waits until the target has everything, and takes no proposals meanwhile", () => {
+describe("leadership transfer", () => {
+  it("waits until the target has caught up, and refuses proposals meanwhile", () => {
     const harness = new ZabHarness();
     harness.settle();
     harness.propose();
@@ -18,7 +18,7 @@ describe("handing leadership over", () => {
     assert.equal(request?.to, 2n);
   });
 
-  it("is refused where it cannot be", () => {
+  it("is refused on a non-leader, or if there is no valid target", () => {
     const harness = new ZabHarness({ learners: [4n] });
     assert.equal(transfer(harness, 2n).refused[0]?.reason, "not leader");
     harness.settle();
@@ -29,7 +29,7 @@ describe("handing leadership over", () => {
     assert.equal(transfer(alone, 0n).refused[0]?.reason, "bad transferee");
   });
 
-  it("is given up after a while, and on a wish to have it back", () => {
+  it("is aborted after a timeout, or by a transfer to the leader itself", () => {
     const harness = new ZabHarness();
     harness.settle();
     transfer(harness, 3n);
@@ -43,7 +43,7 @@ describe("handing leadership over", () => {
     assert.equal(harness.engine.status.transferee, 0n);
   });
 
-  it("makes the target prepare the next epoch at once, at the leader's wish", () => {
+  it("makes the target prepare the next epoch immediately, marked as a transfer", () => {
     const harness = new ZabHarness();
     harness.invite(2n, 2, { leads: true });
     harness.sync();
@@ -67,7 +67,7 @@ describe("handing leadership over", () => {
     );
   });
 
-  it("is not undone by who wished it, when it hears of the target's epoch before it is asked into it", () => {
+  it("does not make the old leader start an election if it learns of the target's epoch before LEADERINFO", () => {
     const roleAfterLaterEpoch = (transferring: boolean): string => {
       const harness = new ZabHarness();
       harness.settle();
@@ -78,7 +78,7 @@ describe("handing leadership over", () => {
     assert.deepEqual([roleAfterLaterEpoch(true), roleAfterLaterEpoch(false)], ["follower", "preCandidate"]);
   });
 
-  it("moves a whole group, and everything goes on", () => {
+  it("moves leadership to each member of a cluster, which keeps committing", () => {
     const cluster = new Cluster(zabKind, { seed: 8, voters: [1n, 2n, 3n] });
     for (const to of [1n, 2n, 3n, 1n]) {
       const leader = cluster.elect();
@@ -93,7 +93,7 @@ describe("handing leadership over", () => {
     }
   });
 
-  it("happens by itself when the disk stalls, to somebody whose disk works", () => {
+  it("starts automatically when the leader's disk stalls", () => {
     const cluster = new Cluster(zabKind, { seed: 9, voters: [1n, 2n, 3n] });
     const leader = cluster.elect();
     cluster.member(leader).diskDelayMs = Number.POSITIVE_INFINITY;

@@ -14,7 +14,10 @@ import { stepDown } from "./role.ts";
 import { sendPing } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
-/** Gives leadership up, to the best successor if there is one. Everybody is told what is committed first. */
+/**
+ * Sends the commit index to the followers and steps down, transferring leadership to the best successor if there is
+ * one.
+ */
 export function resign(s: ZabState, lead: Leadership, reason: string): void {
   for (const p of lead.progress.values()) {
     if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: false, expectedCount: 0 });
@@ -22,7 +25,7 @@ export function resign(s: ZabState, lead: Leadership, reason: string): void {
   stepDown(s, nominateSuccessor(s, lead, reason));
 }
 
-/** The leader of this epoch asks this member to take over. */
+/** Handles the leader's request to take over leadership. Returns false if the request is ignored. */
 export function onHandOver(s: ZabState, from: MemberId, epoch: number): boolean {
   if (epoch !== s.epoch || s.lead !== null || s.joinedLeader !== from || !canCampaign(s)) return false;
   startDiscovery(s, s.epoch + 1, true, `asked by the leader ${formatId(from)}`);

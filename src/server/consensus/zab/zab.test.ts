@@ -13,15 +13,15 @@ import { Zab } from "./zab.ts";
 
 const emptyStart = { state: null, snapshot: null, entries: [], untrusted: false };
 
-describe("a Zab engine's start", () => {
-  it("from genesis gives out entry 1 and knows the members", () => {
+describe("Zab engine startup", () => {
+  it("from genesis, reports entry 1 as committed and loads the membership", () => {
     const first = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
     const engine = new Zab({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, ...first }, 0);
     assert.deepEqual(engine.effects().committed, first.entries);
     assert.deepEqual([engine.status.epoch, engine.status.membership], [1, createMembership([1n, 2n])]);
   });
 
-  it("from nothing waits to be told", () => {
+  it("from an empty disk, remains a follower and sends nothing", () => {
     const engine = new Zab({ ...defaultEngine, id: 1n, seed: 1 }, emptyStart, 0);
     for (let now = 0; now < 10_000; now += 50) engine.step({ type: "tick" }, now);
     const { role, epoch, lastIndex } = engine.status;
@@ -30,20 +30,20 @@ describe("a Zab engine's start", () => {
     assert.deepEqual([write, messages], [null, []]);
   });
 
-  // Simulator, seed 200596 (with Paxos): a damaged log ended before a write that had replaced entries.
-  it("does not believe that a log which lost its last writes holds what was committed", () => {
+  // Found by the simulator (seed 200596, with Paxos): a damaged log ended before a write that had replaced entries.
+  it("discards the saved commit index if the log lost its last writes", () => {
     const harness = new ZabHarness({ epochs: [1, 1, 1], state: { commit: 4 }, start: { untrusted: true } });
     assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
   });
 
-  it("alone, leads without being asked", () => {
+  it("as the only voter, becomes leader on the first tick", () => {
     const harness = new ZabHarness({ voters: [1n] });
     harness.tick(1);
     for (let i = 0; i < 3; i++) harness.sync();
     assert.deepEqual([harness.engine.status.role, harness.engine.status.settled], ["leader", true]);
   });
 
-  it("refuses options and limits that cannot work, naming them", () => {
+  it("rejects invalid options and limits with a CONFIG error that names them", () => {
     const config = (pattern: RegExp) => (error: unknown) =>
       error instanceof QuorateError && error.code === "CONFIG" && pattern.test(error.message);
     const make = (options: Partial<EngineOptions>, entriesPerEpoch: number): Zab =>
@@ -54,13 +54,13 @@ describe("a Zab engine's start", () => {
     }
   });
 
-  it("refuses a state that it did not write", () => {
+  it("rejects a malformed hard state with a CORRUPT error", () => {
     const make = (): Zab =>
       new Zab({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, state: new Uint8Array(3) }, 0);
     assert.throws(make, (error) => error instanceof QuorateError && error.code === "CORRUPT");
   });
 
-  it("takes part from a snapshot's epoch on, if the state behind it did not reach the disk", () => {
+  it("starts in the snapshot's epoch if the hard state is older than the snapshot", () => {
     const snapshot = { index: 9, epoch: 6, membership: createMembership([1n, 2n]) };
     const state = encodeHardState({ ...noHardState, acceptedEpoch: 4, acceptedFrom: 2n, currentEpoch: 4 });
     const harness = new ZabHarness({ voters: [], start: { state, snapshot, entries: [] } });
@@ -93,7 +93,7 @@ describe("a Zab engine's effects", () => {
 });
 
 describe("a Zab engine's assertions", () => {
-  it("find wrong use by its owner", () => {
+  it("detect invalid inputs from the caller", () => {
     const wrong: ((harness: ZabHarness) => unknown)[] = [
       (harness) => harness.tick(-1),
       (harness) => harness.step({ type: "durable", write: 99 }),
@@ -106,7 +106,7 @@ describe("a Zab engine's assertions", () => {
     for (const use of wrong) assert.throws(() => use(new ZabHarness()), InvariantViolation);
   });
 
-  it("hold whatever peers say, in any order", () => {
+  it("hold for arbitrary peer messages in any order", () => {
     const nat = fc.nat(6);
     const position = fc.record({ index: nat, epoch: nat });
     const history = fc.record({ epoch: nat, last: position });
@@ -194,8 +194,8 @@ describe("a Zab engine's assertions", () => {
   });
 });
 
-describe("bytes that are no message", () => {
-  it("are dropped, counted, and told of ever more seldom", () => {
+describe("malformed messages", () => {
+  it("are dropped, counted, and logged with decreasing frequency", () => {
     const harness = new ZabHarness();
     let logged = 0;
     for (let i = 0; i < 100; i++) {

@@ -9,14 +9,15 @@
  *     heartbeat.ts        pings and loss detection
  *     sending.ts          the leader's messages, paced by progress.ts
  *     role.ts             following a leader, stepping down
- *     after-step.ts     follow-up work after each step
+ *     after-step.ts       follow-up work after each step
  *     dispatch.ts         routes incoming messages
  *
- * By the protocol (Junqueira, Reed, Serafini: Zab, DSN 2011, and the TLA+ specification in ZooKeeper's repository), not by
- * ZooKeeper's code. A zxid is a `Position`: the counter of an epoch is the index less the index at which the epoch began.
- * `Status.epoch` is the accepted epoch, which is also the current one wherever a leader is known.
+ * The implementation follows the published protocol (Junqueira, Reed, Serafini: Zab, DSN 2011, and the TLA+
+ * specification in ZooKeeper's repository), not ZooKeeper's code. A zxid is a `Position`: its counter is the index
+ * minus the index at which the epoch began. `Status.epoch` is the accepted epoch, which equals the current epoch once
+ * the member has synchronised with its leader.
  *
- * Departures from the paper are in docs/internals/divergence.md, the proofs in docs/internals/zab.md.
+ * Deviations from the paper are listed in docs/internals/divergence.md, and the proofs are in docs/internals/zab.md.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -72,9 +73,9 @@ const protocol: Protocol<ZabState, Leadership, PreviousState> = {
 
 export class Zab extends BaseEngine<ZabState, Leadership, PreviousState> {
   /**
-   * @param start what the storage recovered.
-   * @param now as in `step`.
-   * @throws QuorateError `CONFIG` for options that cannot work, `CORRUPT` for a start that no Zab engine wrote.
+   * @param start the state recovered from storage.
+   * @param now the current time, as in `step`.
+   * @throws QuorateError `CONFIG` for invalid options, or `CORRUPT` if the recovered state is not valid for Zab.
    */
   constructor(options: EngineOptions, start: EngineStart, now: number, limits: ZabLimits = defaultLimits) {
     checkOptions(options);
@@ -93,7 +94,7 @@ function checkLimits({ entriesPerEpoch }: ZabLimits): void {
   throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, message);
 }
 
-/** When a notice or an early search is due. */
+/** Returns the time of the next delayed commit notification or early election, or null if there is none. */
 function wakeTime(s: ZabState): number | null {
   if (s.lead !== null) return s.lead.noticeAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now ? s.earlyElectionAt : null;
@@ -122,7 +123,10 @@ function tickLeader(s: ZabState, lead: Leadership): void {
   sendHeartbeats(s, lead);
 }
 
-/** Whoever may lead again looks for a leader at once: its followers hear that it has given up. */
+/**
+ * Gives up the epoch. A member that can still campaign starts an election immediately, which also notifies its
+ * followers.
+ */
 function giveUp(s: ZabState, reason: string): void {
   if (s.role === "candidate") backOff(s);
   if (canCampaign(s)) startLooking(s, reason);
@@ -140,7 +144,7 @@ function onDurable(s: ZabState): void {
 function onLinkLost(s: ZabState, peer: MemberId): void {
   s.disconnected.add(peer);
   if (s.lead !== null) {
-    // What was on its way is lost. The peer is asked for its acknowledgement of the epoch, and what it has, until it is back.
+    // In-flight messages are lost. Send LEADERINFO until the peer reconnects and reports its history.
     const p = s.lead.progress.get(peer);
     if (p?.isStreaming === true) p.becomeIdle();
   } else if (peer === s.joinedLeader && s.role === "follower") {
@@ -167,7 +171,7 @@ function onLinkUp(s: ZabState, peer: MemberId): void {
   if (isVoter(s.memberships.active, peer)) onVoterLinkUp(s, peer);
 }
 
-/** What a leader, established or not, has to say at the end of a turn. */
+/** Sends the pending messages of a leader or prospective leader at the end of an event-loop iteration. */
 function sendAsLeader(s: ZabState, lead: Leadership): void {
   if (lead.phase === "discovery") return;
   if (readsNeedRound(s, lead)) startRound(s, lead);

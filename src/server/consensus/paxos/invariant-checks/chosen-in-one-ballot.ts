@@ -1,8 +1,9 @@
 /**
- * A slot is first decided by a leader, when a phase 2 quorum has accepted it on its disks in that leader's ballot. That
- * those hold the same value in different ballots decides nothing: a later leader may prefer another to it.
+ * Checks that a leader decides a slot only after a phase 2 quorum has durably accepted it in that leader's ballot. A
+ * quorum that holds the same value from different ballots is not enough, because a later leader may select another
+ * value.
  *
- * An acceptor that has gone on to a higher ballot since counts, too: it had to learn of this one first.
+ * An acceptance in a higher ballot also counts, because that ballot's leader had to learn of this one first.
  */
 
 import type { Input } from "../../engine.ts";
@@ -13,14 +14,14 @@ import { describeMembership, type Membership } from "../../membership.ts";
 import { Ballots } from "../ballots.ts";
 import { decodeHardState } from "../hard-state.ts";
 
-/** What an acceptor's disk has said so far, over all its lives. */
+/** The acceptances that one acceptor has persisted so far, across restarts. */
 class Acceptances {
-  /** By slot: the highest round in which it was accepted. */
+  /** The highest round in which each slot was accepted, indexed by slot. */
   readonly rounds: (number | undefined)[] = [];
   #state: Uint8Array | null = null;
   #ballots = new Ballots();
 
-  /** @param from the first slot that is of interest. */
+  /** Records the member's durable acceptances from slot `from` onwards. */
   record({ durableState, durable }: ObservedMember, from: number): void {
     if (durableState !== this.#state) {
       this.#state = durableState;
@@ -64,7 +65,7 @@ export class ChosenInOneBallot implements Property {
     const round = before.role === "leader" ? before.epoch : now.epoch;
     for (let slot = firstNew; slot <= to; slot++) {
       const accepted = (id: bigint): boolean => (this.#acceptances.get(id)?.rounds[slot] ?? 0) >= round;
-      // It counts, then changes the membership.
+      // A step may decide slots and then change the membership, so a quorum of either membership is sufficient.
       if ([before.membership, now.membership].some((membership) => isCommitQuorum(membership, options, accepted)))
         continue;
       const by = formatAcceptors(before.membership, accepted);

@@ -1,10 +1,10 @@
-/** What is decided stays in every acceptor that has it: no member replaces it, knowing that it is decided or not. */
+/** Checks that no acceptor replaces or drops a decided value, whether or not it knows that the value is decided. */
 import type { Effects, EngineStart, Entry } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "../../invariant-checks/property.ts";
 
-/** A value in a slot, by content. */
+/** Identifies the value in a slot by its epoch and content. */
 interface SlotValue {
   readonly epoch: number;
   readonly fingerprint: number;
@@ -14,7 +14,7 @@ export class DecidedValuesStable implements Property {
   readonly name = "decided values are stable";
   readonly source = "Lamport, Paxos Made Simple, P2c; CCF consensus spec, AppendOnlyProp";
   readonly #group: ObservedGroup;
-  /** By member and slot. */
+  /** The values that each member holds, by slot. */
   readonly #held = new Map<ObservedMember, Map<number, SlotValue>>();
 
   constructor(group: ObservedGroup) {

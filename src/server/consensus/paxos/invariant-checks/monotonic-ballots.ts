@@ -1,6 +1,6 @@
 /**
- * What an acceptor promised never falls, over all its lives; what it says it accepted, it accepted in a round that it had
- * promised by then.
+ * Checks that an acceptor's promised round never decreases, even across restarts, and that it never records an
+ * acceptance in a round above the promised one.
  */
 import { DecodeError } from "../../bytes.ts";
 import type { Effects, EngineStart } from "../../engine.ts";
@@ -35,7 +35,10 @@ export class MonotonicBallots implements Property {
     this.#promised.set(member, round);
   }
 
-  /** The decoder takes no run of a round above the promised one. */
+  /**
+   * Decodes a hard state. The decoder rejects acceptances in a round above the promised one, which is reported as a
+   * violation.
+   */
   #read(member: ObservedMember, state: Uint8Array): HardState {
     try {
       return decodeHardState(state);

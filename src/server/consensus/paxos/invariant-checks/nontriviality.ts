@@ -1,4 +1,4 @@
-/** What is decided was proposed: a command by an owner, to a member that led the round of its epoch; nothing is made up. */
+/** Checks that every decided command was proposed by a caller to the leader of the command's epoch. */
 import { type Effects, EntryKind, type Input } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
@@ -8,9 +8,9 @@ export class Nontriviality implements Property {
   readonly name = "nontriviality";
   readonly source = "Lamport, Paxos Made Simple §2.1; Paxos.tla, Nontriviality";
   readonly #group: ObservedGroup;
-  /** Data of the proposals that wait to be taken, by member and id. */
+  /** The data of proposals that are not yet accepted or refused, by member and proposal ID. */
   readonly #pending = new Map<ObservedMember, Map<number, Uint8Array>>();
-  /** What was proposed, by epoch and content. */
+  /** The proposed values, keyed by epoch and content. */
   readonly #proposed = new Set<string>();
 
   constructor(group: ObservedGroup) {
@@ -19,7 +19,7 @@ export class Nontriviality implements Property {
 
   started(member: ObservedMember): void {
     this.#pending.set(member, new Map());
-    // What founders find in their log is given.
+    // The entries that the initial members start with count as proposed.
     if (this.#group.committed.last <= 1) this.#addInitialEntries(member);
   }
 
@@ -59,7 +59,10 @@ export class Nontriviality implements Property {
     }
   }
 
-  /** No-ops and memberships are the leaders' own. A single member decides what it was asked in the same turn. */
+  /**
+   * Returns true if the value was proposed. Leaders create no-ops and membership entries themselves. A single voter may
+   * decide a proposal before its effects are drained, so pending proposals count too.
+   */
   #wasProposed(member: ObservedMember, epoch: number, kind: EntryKind, data: Uint8Array): boolean {
     if (kind === EntryKind.noop || kind === EntryKind.membership) return true;
     if (kind === EntryKind.hole) return false;

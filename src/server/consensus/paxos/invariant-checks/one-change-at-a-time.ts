@@ -1,6 +1,6 @@
 /**
- * A leader proposes nothing behind a change of membership that is not decided, and begins one only when a value of its
- * own round is decided: so there is never a doubt who decides a slot.
+ * Checks that a leader proposes nothing after an undecided membership change, and starts a change only after a value of
+ * its own round is decided. This keeps the acceptors of each slot unambiguous.
  */
 import { type Effects, EntryKind } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";

@@ -1,4 +1,4 @@
-/** In one round a slot has one value, whoever accepted it, in whatever life. */
+/** Checks that a slot has at most one value per round, across all acceptors and restarts. */
 import type { Effects, EngineStart, Entry } from "../../engine.ts";
 import { EntryKind } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
@@ -10,7 +10,7 @@ import { decodeHardState } from "../hard-state.ts";
 export class OneValuePerBallot implements Property {
   readonly name = "one value per ballot and slot";
   readonly source = "Lamport, The Part-Time Parliament, B3; Voting.tla, OneValuePerBallot";
-  /** By slot: the values of each round. */
+  /** For each slot, the fingerprint of the value accepted in each round. */
   readonly #values: (Map<number, number> | undefined)[] = [];
   readonly #ballots = new Map<ObservedMember, Ballots>();
 
@@ -19,7 +19,7 @@ export class OneValuePerBallot implements Property {
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
-    // What it says now it may have to take back, and nobody counts it.
+    // Skip untrusted members. Their acceptances may be wrong and do not count towards a quorum.
     if (write === null || member.engine.status.untrusted) return;
     if (write.state === null) {
       for (const entry of write.entries) this.#check(member, entry);

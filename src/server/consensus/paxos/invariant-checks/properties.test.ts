@@ -1,4 +1,4 @@
-/** Each property is violated once, by members that only pretend. */
+/** Uses fake members to check that each property detects a violation. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Effects, type EngineStart, type Entry, EntryKind, type Write } from "../../engine.ts";
@@ -17,7 +17,7 @@ import { OneChangeAtATime } from "./one-change-at-a-time.ts";
 import { OneValuePerBallot } from "./one-value-per-ballot.ts";
 import { SlotConsistency } from "./slot-consistency.ts";
 
-/** A member whose log is what the test says. */
+/** A fake member whose log is set by the test. */
 class FakeMember {
   readonly id: bigint;
   readonly incarnation = 1;
@@ -35,7 +35,7 @@ class FakeMember {
     this.id = id;
   }
 
-  /** Holds these from slot 1 on, decided up to `commit`. */
+  /** Sets the log to `entries`, starting at slot 1 and decided up to `commit`. */
   withLog(entries: Entry[], commit = 0): ObservedMember {
     this.entries = entries;
     Object.assign(this.now, { lastIndex: entries.length, commit });
@@ -51,7 +51,7 @@ const state = (rest: Partial<HardState>): Uint8Array => encodeHardState({ ...noH
 const start = (rest: Partial<EngineStart> = {}): EngineStart => {
   return { state: null, snapshot: null, entries: [], untrusted: false, ...rest };
 };
-/** What an acceptor has on its disk, accepted in this round from slot 2 on. */
+/** Returns the durable state of an acceptor that accepted slots 2 to `last` in `round`. */
 const disk = (round: number, last: number): object => {
   return { durableState: state({ round, decided: 1, runs: [{ from: 2, round }] }), durable: { last } };
 };
@@ -75,8 +75,8 @@ function assertViolation(property: { readonly name: string }, pattern: RegExp, a
   });
 }
 
-describe("Paxos's properties", () => {
-  it("slot consistency: two values are decided in a slot", () => {
+describe("Paxos invariant checks", () => {
+  it("SlotConsistency detects two different values decided in one slot", () => {
     const property = new SlotConsistency();
     const [one, other] = [new FakeMember(1n), new FakeMember(2n)];
     const first = [command(1, 1), command(2, 2)];
@@ -89,7 +89,7 @@ describe("Paxos's properties", () => {
     );
   });
 
-  it("nontriviality: a value is decided that nobody proposed, or a hole", () => {
+  it("Nontriviality detects a decided value that was never proposed, and a decided hole", () => {
     const property = new Nontriviality(group());
     const leader = new FakeMember(1n);
     const initial = command(1, 1);
@@ -108,7 +108,7 @@ describe("Paxos's properties", () => {
     );
   });
 
-  it("ballots only grow: an acceptor takes a promise back, or accepts above it", () => {
+  it("MonotonicBallots detects a decreasing promise, and an acceptance above the promised round", () => {
     const property = new MonotonicBallots();
     const member = new FakeMember(1n);
     property.started(member.member, start({ state: state({ round: 5 }) }));
@@ -125,7 +125,7 @@ describe("Paxos's properties", () => {
     );
   });
 
-  it("one value a ballot and slot: two acceptors have two values of a round, or a hole that was accepted", () => {
+  it("OneValuePerBallot detects two values for a slot in one round, and an accepted hole", () => {
     const property = new OneValuePerBallot();
     const [one, other] = [new FakeMember(1n), new FakeMember(2n)];
     const runs = [{ from: 1, round: 5 }];
@@ -143,7 +143,7 @@ describe("Paxos's properties", () => {
     );
   });
 
-  it("chosen in one ballot: a leader decides what others accepted in an older round", () => {
+  it("ChosenInOneBallot detects a decision that counts acceptances from an older round", () => {
     const property = new ChosenInOneBallot(group([command(1, 1)]));
     const membership = createMembership([1n, 2n, 3n]);
     const [leader, peer, late] = [1n, 2n, 3n].map((id) => Object.assign(new FakeMember(id), disk(4, 3))) as [
@@ -154,7 +154,7 @@ describe("Paxos's properties", () => {
     const led = { role: "leader", epoch: 5, commit: 1, firstIndex: 1, lastIndex: 3, membership };
     Object.assign(leader, { before: led, options: {}, now: led });
     for (const each of [leader, peer, late]) property.started(each.member);
-    // The leader and one other: a quorum, whatever the third has.
+    // The leader and one peer form a quorum, regardless of the third member.
     for (const each of [leader, peer]) Object.assign(each, disk(5, 2));
     for (const each of [leader, peer]) property.stepped(each.member, { type: "durable", write: 1 });
     property.advanced(leader.member, { from: 2, to: 2, firstNew: 2 });
@@ -164,12 +164,12 @@ describe("Paxos's properties", () => {
     );
   });
 
-  it("decided values stay: an acceptor replaces one, or drops it behind a snapshot", () => {
+  it("DecidedValuesStable detects a decided value that is replaced, or dropped by a snapshot that does not cover it", () => {
     const entries = [command(1, 1), command(2, 2), command(2, 3)];
     const property = new DecidedValuesStable(group(entries));
     const member = new FakeMember(1n);
     property.started(member.member, start({ entries }));
-    // Written again as it was.
+    // Rewriting the same values is allowed.
     property.drained(member.member, writing({ truncateFrom: 2, entries: entries.slice(1) }));
     assertViolation(property, /replaces the value of epoch 2 in slot 2, which is decided/, () =>
       property.drained(member.member, writing({ truncateFrom: 2, entries: [noop(2, 2), command(2, 3)] })),
@@ -181,7 +181,7 @@ describe("Paxos's properties", () => {
     );
   });
 
-  it("changes in turn: a leader proposes behind a change, or begins one too early", () => {
+  it("OneChangeAtATime detects a proposal after an undecided change, and a change before the leader's round has a decided value", () => {
     const three = createMembership([1n, 2n, 3n]);
     const property = new OneChangeAtATime(group([command(1, 1)]));
     const leader = new FakeMember(1n);

@@ -1,4 +1,4 @@
-/** What holds of Multi-Paxos alone. */
+/** Returns the invariant checks that are specific to Multi-Paxos. */
 import type { ObservedGroup, Property } from "../../invariant-checks/property.ts";
 import { ChosenInOneBallot } from "./chosen-in-one-ballot.ts";
 import { DecidedValuesStable } from "./decided-values-stable.ts";

@@ -1,4 +1,4 @@
-/** No two values are decided in a slot: not at two members, not in two lives of one, not before and after a snapshot. */
+/** Checks that at most one value is decided per slot, across members, restarts and snapshots. */
 import type { EngineStart } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
@@ -7,7 +7,7 @@ import { type CommitAdvance, type Property, violated } from "../../invariant-che
 export class SlotConsistency implements Property {
   readonly name = "slot consistency";
   readonly source = "Lamport, Paxos Made Simple §2.1; Consensus.tla and Paxos.tla, Consistency";
-  /** By slot: what was decided there, and by whom first. */
+  /** For each slot, the decided value and the first member that decided it. */
   readonly #decided: ({ readonly epoch: number; readonly fingerprint: number; readonly by: bigint } | undefined)[] = [];
 
   started(member: ObservedMember, { snapshot }: EngineStart): void {

@@ -1,4 +1,4 @@
-/** One Paxos engine alone, its peers played by the test: every message and write is looked at by hand. */
+/** Test harness for a single Paxos engine. The test acts as its peers and inspects every message and write. */
 import type { MemberId } from "../../../../environment.ts";
 import { type Effects, type EngineOptions, type EngineStart, type Entry, EntryKind, type Input } from "../../engine.ts";
 import { createMembership, encodeMembershipEntry, type Membership } from "../../membership.ts";
@@ -24,7 +24,7 @@ export interface HarnessSetup {
   readonly learners?: readonly MemberId[];
   readonly options?: Partial<EngineOptions>;
   readonly state?: Partial<HardState>;
-  /** What is in the slots behind the first one: `[epoch, round accepted in]`; null: a hole. */
+  /** The contents of slot 2 onwards, as `[epoch, accepted round]`. Null is a hole. */
   readonly slots?: readonly (readonly [number, number] | null)[];
   readonly start?: Partial<EngineStart>;
 }
@@ -42,7 +42,7 @@ export function change(epoch: number, index: number, membership: Membership): En
   return { epoch, index, kind: EntryKind.membership, data };
 }
 
-/** What a disk holds of these slots, from slot 2 on: the entries, and the rounds they were accepted in. */
+/** Returns the stored form of `slots`, starting at slot 2: the entries and the rounds in which they were accepted. */
 export function storedSlots(slots: readonly (readonly [number, number] | null)[]): {
   entries: Entry[];
   runs: HardState["runs"];
@@ -62,7 +62,9 @@ export function storedSlots(slots: readonly (readonly [number, number] | null)[]
   return { entries, runs };
 }
 
-/** Member 1 with peers; knows who votes from slot 1, unless it joins with nothing (`voters: []`). */
+/**
+ * Runs member 1 in isolation. Slot 1 holds the membership, unless the member joins with an empty log (`voters: []`).
+ */
 export class PaxosHarness {
   readonly engine: Paxos;
   now = 1000;
@@ -79,7 +81,7 @@ export class PaxosHarness {
     this.engine = new Paxos(options, start, this.now);
   }
 
-  /** Feeds an input and takes the effects. */
+  /** Steps the engine with `input` and returns its effects. */
   step(input: Input): HarnessEffects {
     this.engine.step(input, this.now);
     return this.take();
@@ -99,7 +101,7 @@ export class PaxosHarness {
     return this.step({ type: "message", from, bytes: joined(encodeMessage(fullEnvelope, message)) });
   }
 
-  /** Everything written so far is on disk. */
+  /** Reports all writes so far as durable. */
   sync(): HarnessEffects {
     return this.step({ type: "durable", write: this.#write });
   }
@@ -109,7 +111,7 @@ export class PaxosHarness {
     return this.step({ type: "tick" });
   }
 
-  /** Lets time pass in small ticks until the member surveys or prepares. */
+  /** Advances time in small ticks until the member starts a pre-vote or phase 1. */
   timeOut(): HarnessEffects {
     for (let i = 0; i < 200; i++) {
       const effects = this.tick(25);
@@ -118,7 +120,7 @@ export class PaxosHarness {
     throw new Error("the member did not start an election");
   }
 
-  /** Times out and is let through by these: the effects in which it prepares. */
+  /** Times out and wins the pre-vote with the votes of `supporters`. Returns the effects that contain the prepares. */
   campaign(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
     let effects = this.timeOut();
     for (const from of supporters) {
@@ -129,7 +131,7 @@ export class PaxosHarness {
     return effects;
   }
 
-  /** A whole promise in one part. */
+  /** Delivers a complete promise in a single part. */
   promise(
     from: MemberId,
     report: { first?: number; decided?: number; slots?: readonly ReportedSlot[] } = {},
@@ -144,7 +146,7 @@ export class PaxosHarness {
     );
   }
 
-  /** Becomes leader with the empty promises of these peers; the effects of the moment it wins. */
+  /** Becomes leader with empty promises from `supporters`. Returns the effects of the winning step. */
   lead(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
     this.campaign(supporters, envelope);
     this.sync();
@@ -156,12 +158,12 @@ export class PaxosHarness {
     throw new Error(`${this.engine.status.role} after all promises`);
   }
 
-  /** A peer holds everything up to `held`. */
+  /** Delivers a peer's acknowledgement of all slots up to `held`. */
   accepted(from: MemberId, held: number, envelope: Partial<Envelope> = {}, session = 1): HarnessEffects {
     return this.receive(from, { type: "accepted", session, held }, envelope);
   }
 
-  /** Leads and has decided a value of its round. */
+  /** Becomes leader and decides a value of the new round. */
   settle(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
     this.lead(supporters, envelope);
     this.sync();
@@ -175,7 +177,7 @@ export class PaxosHarness {
     return this.step({ type: "propose", id: 1, epoch, data: new TextEncoder().encode(text) });
   }
 
-  /** Leader `from` of a round sends values. */
+  /** Delivers an accept from `from`, the leader of `round`. */
   accept(from: MemberId, round: number, entries: readonly Entry[], decided = 0): HarnessEffects {
     const first = entries[0]?.index ?? 1;
     return this.receive(from, { type: "accept", session: 1, first, decided, entries }, { round });
@@ -185,7 +187,10 @@ export class PaxosHarness {
     return this.receive(from, { type: "prepare", first, transfer }, { round });
   }
 
-  /** What the slots hold: `epoch/index`, `-` for a hole, with `=` in front of what is a no-op. */
+  /**
+   * Describes slot 2 onwards as `epoch/index`, prefixed with `=` for a no-op or `+` for a membership change. A hole is
+   * `-`.
+   */
   get slots(): string[] {
     const { engine } = this;
     const descriptions: string[] = [];
@@ -199,7 +204,7 @@ export class PaxosHarness {
   }
 }
 
-/** The messages of one type among those sent, typed. */
+/** Filters sent messages by type, and narrows their TypeScript type. */
 export function ofType<T extends Message["type"]>(
   sent: readonly Sent[],
   type: T,

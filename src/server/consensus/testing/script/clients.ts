@@ -1,30 +1,30 @@
-/** What the clients of a bench asked for, and what became of it. */
+/** Tracks the client requests of a scripted cluster and their outcomes. */
 import type { MemberId } from "../../../../environment.ts";
 import type { Entry, Position, Refusal } from "../../engine.ts";
 import { EntryKind } from "../../engine.ts";
 import { decodeValue } from "./format.ts";
 import { ScriptError } from "./scenario-file.ts";
 
-/** A proposal, a read, a change of members, or a transfer. */
+/** A proposal, a read, a membership change or a leadership transfer. */
 export interface Call {
-  /** How scripts and transcripts call it. */
+  /** The name used in scripts and transcripts. */
   readonly name: string;
   readonly member: MemberId;
-  /** Of a proposal or a change: the place it got. */
+  /** The log position assigned to a proposal or membership change. Null until the leader accepts it. */
   position: Position | null;
   refused: Refusal | null;
-  /** Of a read: what the engine said it may be answered at, and what the member answered. */
+  /** For a read: the read index that the engine granted, and the value returned. Each is null until known. */
   readIndex: number | null;
   result: string | null;
 }
 
 export class Clients {
-  /** What any member gave out as committed, by index - 1. */
+  /** The entries that any member has reported as committed. Entry `i` is at `committed[i - 1]`. */
   readonly committed: Entry[] = [];
   readonly #calls: Call[] = [];
   readonly #named = new Map<string, Call>();
 
-  /** Begins a call; its id is its place in the order of all. */
+  /** Registers a named call and returns its ID. IDs are sequential, starting at 1. */
   begin(name: string, member: MemberId): number {
     if (this.#named.has(name)) throw new ScriptError(`a call named ${name} already exists: use another name`);
     const id = this.beginUnnamed(name, member);
@@ -32,7 +32,7 @@ export class Clients {
     return id;
   }
 
-  /** Begins a call that a script speaks of at most as the last one. */
+  /** Registers a call that a script can refer to only as the most recent call. */
   beginUnnamed(description: string, member: MemberId): number {
     return this.#calls.push({
       name: description,
@@ -60,14 +60,14 @@ export class Clients {
     return call;
   }
 
-  /** Reads of this member that its engine let pass, and that it has not answered. */
+  /** Yields the member's reads that have a read index but no result yet. */
   *pendingReads(member: MemberId): Generator<Call> {
     for (const call of this.#calls) {
       if (call.member === member && call.readIndex !== null && call.result === null) yield call;
     }
   }
 
-  /** The member's process ended: nobody there remembers what was asked. */
+  /** Discards the member's pending reads after its process has crashed. */
   dropPendingReads(member: MemberId): void {
     for (const call of this.#calls) if (call.member === member && call.result === null) call.readIndex = null;
   }
@@ -76,7 +76,10 @@ export class Clients {
     this.committed[entry.index - 1] ??= entry;
   }
 
-  /** Whether a proposal took effect; "lost": another entry is committed in its place; "open": not decided yet. */
+  /**
+   * Returns a proposal's outcome: "committed", "lost" if another entry was committed at its index, or "open" if
+   * undecided.
+   */
   outcomeOf(name: string): "committed" | "lost" | "open" {
     const { position } = this.byName(name);
     if (position === null) return "open";
@@ -85,7 +88,7 @@ export class Clients {
     return entry.epoch === position.epoch ? "committed" : "lost";
   }
 
-  /** What a state machine answers that has applied everything up to `index`: the last value that was put. */
+  /** Returns the last value written at or before `index`, or "nothing" if there is none. */
   valueAt(index: number): string {
     for (let i = Math.min(index, this.committed.length) - 1; i >= 0; i--) {
       const entry = this.committed[i];

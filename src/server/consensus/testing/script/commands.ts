@@ -1,4 +1,4 @@
-/** What a script can make happen. */
+/** The commands that a scenario script can run. */
 import type { MemberId } from "../../../../environment.ts";
 import type { MembershipChange } from "../../membership.ts";
 import type { SimDisk } from "../sim-disk.ts";
@@ -14,7 +14,7 @@ const filter = (slots: Slots): Filter => ({
   to: slots.has("to") ? slots.end("to") : null,
 });
 
-/** The others, or those named. */
+/** Returns the members listed in the command, or else all other members. */
 function peersOf(cluster: ScriptedCluster, slots: Slots): MemberId[] {
   if (slots.has("members")) return slots.members().map((id) => cluster.member(id).id);
   return [...cluster.members.keys()].filter((id) => id !== slots.member());

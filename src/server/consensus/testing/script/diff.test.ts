@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { describeDifference } from "./diff.ts";
 
-describe("a difference", () => {
-  it("is none between equal lists", () => {
+describe("describeDifference", () => {
+  it("returns null for equal lists", () => {
     assert.equal(describeDifference([], []), null);
     assert.equal(describeDifference(["a", "b"], ["a", "b"]), null);
   });
 
-  it("shows what is missing and what is new, with what stands near", () => {
+  it("shows removed and added lines with two lines of context", () => {
     const recorded = ["a", "b", "c", "d", "e", "f", "g", "h"];
     const found = ["a", "b", "c", "d", "E", "f", "g", "h"];
     assert.deepEqual(describeDifference(recorded, found)?.split("\n"), [

@@ -1,9 +1,9 @@
-/** Two lists of lines, side by side: what was recorded and what happened. */
+/** Line diff between a scenario's recorded output and its actual output. */
 
-/** Lines that are on both sides and near a difference are shown so far. */
+/** The number of unchanged lines shown around each difference. */
 const contextLines = 2;
 
-/** `-` recorded and missing, `+` new; null if both are the same. */
+/** Formats the diff, with `-` for missing recorded lines and `+` for new lines. Returns null if the lists are equal. */
 export function describeDifference(recorded: readonly string[], actual: readonly string[]): string | null {
   const diff = align(recorded, actual);
   if (diff.every(({ prefix }) => prefix === " ")) return null;
@@ -28,7 +28,7 @@ interface DiffLine {
   readonly line: string;
 }
 
-/** Along a longest common subsequence. `lengths[i][j]`: its length from there on. */
+/** Aligns the lists along a longest common subsequence. `lengths[i][j]` is its length for `a[i..]` and `b[j..]`. */
 function align(a: readonly string[], b: readonly string[]): DiffLine[] {
   const lengths = Array.from({ length: a.length + 1 }, () => Array.from({ length: b.length + 1 }, () => 0));
   const at = (i: number, j: number): number => lengths[i]?.[j] ?? 0;

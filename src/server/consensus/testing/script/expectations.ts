@@ -1,16 +1,16 @@
-/** What a script can say must hold, beside what is recorded. */
+/** The `expect` statements that a script can assert in addition to its recorded output. */
 import type { MemberId } from "../../../../environment.ts";
 import { describeMembership } from "../../membership.ts";
 import { formatEntry, formatPosition } from "./format.ts";
 import { type Command, Commands, type Slots } from "./patterns.ts";
 import type { ScriptedCluster } from "./scripted-cluster.ts";
 
-/** A statement of a scenario does not hold. */
+/** Thrown when an `expect` statement does not hold. */
 export class ExpectationFailed extends Error {
   override readonly name = "ExpectationFailed";
 }
 
-/** Compares as text; the message has what was found and how all members stand. */
+/** Compares the values as strings. The failure message includes the actual value and the status of every member. */
 function expectEqual(cluster: ScriptedCluster, actual: unknown, expected: unknown, description: string): void {
   if (String(actual) === String(expected)) return;
   const statuses = [...cluster.statuses()]

@@ -1,4 +1,4 @@
-/** What a scenario must know of a protocol: how its engines are made, and its messages and states in words. */
+/** The protocol-specific part of a scenario: the engine factory, and formatters for its messages and hard state. */
 
 import type { Entry, Position } from "../../engine.ts";
 import { EntryKind } from "../../engine.ts";
@@ -8,25 +8,25 @@ import { decodeMembershipEntry, describeMembership } from "../../membership.ts";
 export interface ProtocolFormat {
   readonly kind: EngineKind;
   readonly message: (bytes: Uint8Array) => FormattedMessage;
-  /** The engine's own durable state. */
+  /** Formats the engine's hard state. */
   readonly state: (bytes: Uint8Array) => string;
 }
 
 export interface FormattedMessage {
-  /** As the protocol calls it: what scripts hold, deliver and lose by. */
+  /** The protocol's name for the message type. Scripts use it to select messages to hold, deliver or drop. */
   readonly type: string;
-  /** Without sender and receiver: `[3] append 3/4 x after 2/3, commit 2`. */
+  /** The message text, without sender and receiver: `[3] append 3/4 x after 2/3, commit 2`. */
   readonly text: string;
-  /** Goes back and forth all the time and says nothing new: left out while time passes. */
+  /** True for periodic messages such as heartbeats, which are omitted from the transcript during `wait`. */
   readonly routine: boolean;
 }
 
-/** `3/4`: epoch, then index. */
+/** Formats a log position as `epoch/index`, such as `3/4`. */
 export function formatPosition({ epoch, index }: Position): string {
   return `${epoch}/${index}`;
 }
 
-/** What a proposal of a script carries: its name, padded to a size if that matters. */
+/** Encodes the payload of a scripted proposal: its name, padded with dots to `size`. */
 export function encodeValue(name: string, size = 0): Uint8Array {
   return new TextEncoder().encode(name.padEnd(size, "."));
 }
@@ -35,7 +35,7 @@ export function decodeValue(data: Uint8Array): string {
   return new TextDecoder().decode(data).replace(/\.+$/, "");
 }
 
-/** `2/3 x`, `2/2 no-op`, `2/4 voters 1,2`. */
+/** Formats an entry, such as `2/3 x`, `2/2 no-op` or `2/4 voters 1,2`. */
 export function formatEntry(entry: Entry): string {
   switch (entry.kind) {
     case EntryKind.command:
@@ -49,7 +49,7 @@ export function formatEntry(entry: Entry): string {
   }
 }
 
-/** Entries in words; of a long run of commands only the ends. */
+/** Formats a list of entries. With more than six, shows only the first, the last and the count. */
 export function formatEntries(entries: readonly Entry[]): string {
   const [first, last] = [entries[0], entries.at(-1)];
   if (entries.length <= 6 || first === undefined || last === undefined) return entries.map(formatEntry).join(", ");

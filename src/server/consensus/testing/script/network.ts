@@ -1,24 +1,24 @@
 /**
- * The links between the members of a bench: what is sent arrives at once, in the order of sending, unless a script cut
- * the link, loses that type of message, or holds it to decide later.
+ * The network of a scripted cluster. Messages arrive immediately and in order, unless the script has cut the link,
+ * drops that message type, or holds it for later delivery.
  */
 import type { MemberId } from "../../../../environment.ts";
 import { ScriptError } from "./scenario-file.ts";
 
-/** A message on its way. A snapshot being sent is one, too, of type `snapshot`. */
+/** A message in flight. A snapshot transfer is also a packet, of type `snapshot`. */
 export interface Packet {
   readonly from: MemberId;
   readonly to: MemberId;
-  /** As the protocol calls it. */
+  /** The protocol's name for the message type. */
   readonly type: string;
-  /** In words, for transcripts. */
+  /** The message as printed in transcripts. */
   readonly text: string;
   readonly onDelivered: () => void;
-  /** It will never arrive. */
+  /** Called when the packet is dropped. */
   readonly onDropped: () => void;
 }
 
-/** Which packets are meant; null: any. */
+/** Selects packets. A null field matches any value. */
 export interface Filter {
   readonly type: string | null;
   readonly from: MemberId | null;
@@ -28,23 +28,23 @@ export interface Filter {
 export type SendOutcome = "sent" | "held" | "lost";
 
 export class Network {
-  /** What scripts hold back, oldest first. */
+  /** The packets that the script is holding back, oldest first. */
   readonly held: Packet[] = [];
   readonly #cut = new Set<string>();
   readonly #holding: Filter[] = [];
   readonly #losing: Filter[] = [];
 
-  /** One way. */
+  /** Cuts the link in one direction. */
   cut(from: MemberId, to: MemberId): void {
     this.#cut.add(`${from} ${to}`);
   }
 
-  /** Mends one way, and nothing is lost on it any more. */
+  /** Restores the link in one direction. */
   restore(from: MemberId, to: MemberId): void {
     this.#cut.delete(`${from} ${to}`);
   }
 
-  /** Mends all cuts and loses nothing any more; goes on holding what is held. */
+  /** Restores all links and removes all drop filters. Hold filters and held packets are unaffected. */
   heal(): void {
     this.#cut.clear();
     this.#losing.length = 0;
@@ -58,7 +58,7 @@ export class Network {
     this.#losing.push(filter);
   }
 
-  /** Ends the holding that was begun with the same words. */
+  /** Removes the hold filter that equals `filter`. Packets that are already held stay held. */
   stopHolding(filter: Filter): void {
     const at = this.#holding.findIndex((each) => sameFilter(each, filter));
     if (at < 0) throw new ScriptError(`no hold matches this filter: ${describeFilter(filter)}`);
@@ -73,7 +73,7 @@ export class Network {
     return this.#cut.has(`${from} ${to}`);
   }
 
-  /** What becomes of a packet that is being sent; keeps it if it is to be held. */
+  /** Decides whether an outgoing packet is sent, lost or held. A held packet is added to `held`. */
   offer(packet: Packet): SendOutcome {
     if (this.isCut(packet.from, packet.to) || this.#losing.some((filter) => matches(filter, packet))) return "lost";
     if (!this.#holding.some((filter) => matches(filter, packet))) return "sent";
@@ -82,8 +82,8 @@ export class Network {
   }
 
   /**
-   * The held packets that fit, oldest first.
-   * @throws ScriptError if there is none, listing what is held.
+   * Returns the held packets that match the filter, oldest first.
+   * @throws ScriptError if none matches. The message lists the held packets.
    */
   find(filter: Filter): Packet[] {
     const found = this.held.filter((packet) => matches(filter, packet));
@@ -94,7 +94,7 @@ export class Network {
     );
   }
 
-  /** Takes a packet out of what is held. */
+  /** Removes a packet from `held` and returns it. */
   take(packet: Packet): Packet {
     this.held.splice(this.held.indexOf(packet), 1);
     return packet;

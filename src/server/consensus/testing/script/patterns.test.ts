@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Commands, compilePattern } from "./patterns.ts";
 
-describe("a pattern", () => {
-  it("fills its slots; what stands in brackets may be left out", () => {
+describe("compilePattern", () => {
+  it("captures slot values and treats bracketed text as optional", () => {
     const match = compilePattern("crash {member}[ keeping {count} write(s)]");
     assert.deepEqual([match("crash 2")?.member(), match("crash 2")?.has("count")], [2n, false]);
     assert.equal(match("crash 2 keeping 1 write")?.number(), 1);
@@ -12,7 +12,7 @@ describe("a pattern", () => {
     assert.equal(match("crash x"), null);
   });
 
-  it("knows members, spans, names and ends of links", () => {
+  it("parses member lists, durations, name lists and link endpoints", () => {
     assert.deepEqual(compilePattern("cut {member} from {members}")("cut 1 from 2, 3")?.members(), [2n, 3n]);
     const wait = compilePattern("wait {span}");
     assert.deepEqual([wait("wait 2.5 s")?.span(), wait("wait 40 ms")?.span(), wait("wait 40")], [2500, 40, null]);
@@ -21,26 +21,26 @@ describe("a pattern", () => {
     assert.deepEqual([hold?.end("from"), hold?.end("to")], [1n, null]);
   });
 
-  it("that cannot be used is refused", () => {
+  it("rejects an unknown slot type and a duplicate slot name", () => {
     assert.throws(() => compilePattern("crash {animal}"), /unknown kind of slot animal/);
     assert.throws(() => compilePattern("cut {member} from {member}"), /cannot be used/);
   });
 });
 
-describe("commands", () => {
+describe("Commands", () => {
   const executed: string[] = [];
   const commands = new Commands<null>([
     { pattern: "crash {member}", description: "", run: (_, slots) => executed.push(`crash ${slots.member()}`) },
     { pattern: "wait {span}", description: "", run: () => executed.push("wait") },
   ]);
 
-  it("are found by how they read", () => {
+  it("runs the command whose pattern matches the line", () => {
     commands.execute(null, "crash 2");
     commands.execute(null, "wait 1 s");
     assert.deepEqual(executed, ["crash 2", "wait"]);
   });
 
-  it("that do not exist are answered with the nearest ones", () => {
+  it("lists similar patterns for an unknown command", () => {
     assert.throws(() => commands.execute(null, "wait long"), /unknown command: wait long\n.*\n {4}wait \{span\}$/);
   });
 });

@@ -1,26 +1,26 @@
 /**
- * How a command reads: a pattern of words with slots, `crash {member}[ keeping {count} write(s)]`.
+ * Command syntax. A pattern consists of literal words and slots: `crash {member}[ keeping {count} write(s)]`.
  *
- *     {member}, {to:member}   a slot of a kind, under a name of its own where a pattern has two
- *     [ ... ]                 may be left out
- *     (s)                     may be left out, too: for plurals
+ *     {member}, {to:member}   a typed slot; `to:` names it, for patterns with two slots of one type
+ *     [ ... ]                 optional text
+ *     (s)                     optional plural suffix
  */
 import type { MemberId } from "../../../../environment.ts";
 import { ScriptError } from "./scenario-file.ts";
 
-/** What fits into a slot of each kind. */
+/** The regular expression for each slot type. */
 const kinds = {
-  /** A member's number. */
+  /** A member ID. */
   member: String.raw`[1-9]\d*`,
   /** `2, 3` */
   members: String.raw`[1-9]\d*(?:, [1-9]\d*)*`,
-  /** A sender or receiver: a member, or any. */
+  /** A sender or receiver: a member ID, or `*` for any member. */
   end: String.raw`[1-9]\d*|\*`,
   count: String.raw`\d+`,
   number: String.raw`-?\d+(?:\.\d+)?`,
   /** `300 ms`, `2.5 s` */
   span: String.raw`\d+(?:\.\d+)? m?s`,
-  /** What a proposal, a read, a disk image, or a type of message is called. */
+  /** The name of a proposal, a read, a disk image or a message type. */
   name: String.raw`[A-Za-z][\w-]*`,
   /** `x, y` */
   names: String.raw`[A-Za-z][\w-]*(?:, [A-Za-z][\w-]*)*`,
@@ -29,7 +29,7 @@ const kinds = {
 } as const;
 type Kind = keyof typeof kinds;
 
-/** The values a command's slots were filled with. */
+/** The slot values parsed from a command. */
 export class Slots {
   readonly #values: Readonly<Record<string, string | undefined>>;
 
@@ -41,7 +41,7 @@ export class Slots {
     return this.#values[slot] !== undefined;
   }
 
-  /** The text in a slot; one that was left out is a mistake in the command's table. */
+  /** Returns a slot's text. Throws if the slot is absent, which indicates a bug in the command table. */
   text(slot: string): string {
     const value = this.#values[slot];
     if (value === undefined) throw new RangeError(`the pattern has no slot ${slot}, or it was left out`);
@@ -56,7 +56,7 @@ export class Slots {
     return this.text(slot).split(", ").map(BigInt);
   }
 
-  /** Null: any. */
+  /** Returns the member in a sender or receiver slot, or null for `*`. */
   end(slot: string): MemberId | null {
     return this.text(slot) === "*" ? null : BigInt(this.text(slot));
   }
@@ -69,14 +69,17 @@ export class Slots {
     return this.text(slot).split(", ");
   }
 
-  /** In milliseconds. */
+  /** Returns a duration in milliseconds. */
   span(slot = "span"): number {
     const [value, unit] = this.text(slot).split(" ");
     return Number(value) * (unit === "s" ? 1000 : 1);
   }
 }
 
-/** @throws RangeError for a pattern with a slot of an unknown kind or two slots of one name. */
+/**
+ * Compiles a pattern into a matcher, which returns null for a line that does not match.
+ * @throws RangeError if the pattern has an unknown slot type or a duplicate slot name.
+ */
 export function compilePattern(pattern: string): (line: string) => Slots | null {
   let source = "";
   for (const piece of pattern.split(/(\{[^}]*\}|\[|\]|\(s\))/)) {
@@ -102,17 +105,17 @@ export function compilePattern(pattern: string): (line: string) => Slots | null 
   };
 }
 
-/** One thing a script can say. */
+/** A script command. */
 export interface Command<Subject> {
   readonly pattern: string;
-  /** In one sentence, for the reference in src/server/consensus/scenarios/README.md. */
+  /** A one-sentence description for the reference in src/server/consensus/scenarios/README.md. */
   readonly description: string;
   readonly run: (subject: Subject, slots: Slots) => void;
-  /** How much of what follows is recorded. Default: everything. */
+  /** How much of the command's output is recorded (see `Detail` in transcript.ts). Defaults to everything. */
   readonly detail?: "news" | "nothing";
 }
 
-/** Finds what a line says. The first pattern that fits counts. */
+/** A command table. A line runs the first command whose pattern matches. */
 export class Commands<Subject> {
   readonly all: readonly Command<Subject>[];
   readonly #compiled: readonly { readonly command: Command<Subject>; readonly match: (line: string) => Slots | null }[];
@@ -127,7 +130,10 @@ export class Commands<Subject> {
     command.run(subject, slots);
   }
 
-  /** @throws ScriptError if no command reads like this, showing those that are nearest. */
+  /**
+   * Finds the command that matches the line, and parses its slots.
+   * @throws ScriptError if none matches. The message lists the most similar patterns.
+   */
   parse(line: string): { readonly command: Command<Subject>; readonly slots: Slots } {
     for (const { command, match } of this.#compiled) {
       const slots = match(line);

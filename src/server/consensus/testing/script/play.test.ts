@@ -11,8 +11,8 @@ const recorded = (...steps: string[]): string[] => {
   return rewrite(scenario, play(scenario)).trimEnd().split("\n").slice(5);
 };
 
-describe("a scenario that is played", () => {
-  it("records what each engine did, quiet steps only how all stand then", () => {
+describe("playing a scenario", () => {
+  it("records each engine's effects, and only the status changes for a quiet step", () => {
     assert.deepEqual(recorded("cluster 1 voter", "elect 1", "propose x on 1", "read r on 1", "expect r answers x"), [
       "cluster 1 voter",
       "elect 1",
@@ -28,24 +28,24 @@ describe("a scenario that is played", () => {
     ]);
   });
 
-  it("passes as recorded, and is the same each time", () => {
+  it("is deterministic and passes against its own recording", () => {
     const steps = ["cluster 3 voters, 1 learner", "elect 2", "propose 20 entries e on 2", "crash 2", "wait 5 s"];
     const once = recorded(...steps);
     assert.deepEqual(recorded(...steps), once);
     assert.equal(run(...once), null);
   });
 
-  it("fails where the engines do something else, showing both", () => {
+  it("fails with a diff if the output differs from the recording", () => {
     const report = run("cluster 1 voter", "elect 1", "> 1: leader in epoch 7, log to 2, commit 2");
     assert.match(report ?? "", /^Title\nWhy\.\n\nline 7: elect 1\n {4}- .*epoch 7.*\n {4}\+ .*epoch 2/);
   });
 
-  it("fails where a statement does not hold, showing how all stand", () => {
+  it("fails with the status of every member if an expectation does not hold", () => {
     const report = run("cluster 3 voters", "expect 1 leads");
     assert.match(report ?? "", /line 7: expect 1 leads\nthe role of 1 is follower, expected leader\n {4}1: follower/);
   });
 
-  it("fails where a step cannot be carried out, and says what to do", () => {
+  it("fails with a helpful message if a step cannot run", () => {
     assert.match(run("elect 1") ?? "", /must create a cluster first/);
     assert.match(run("engine zab") ?? "", /unknown engine zab, expected one of: raft/);
     assert.match(run("cluster 3 sheep") ?? "", /unknown command: 3 sheep/);
@@ -62,7 +62,7 @@ describe("a scenario that is played", () => {
     assert.match(run("cluster 2 voters", "crash 2", "elect 1") ?? "", /member 1 did not win an election/);
   });
 
-  it("holds, drops, copies and delivers single messages, oldest or newest first", () => {
+  it("holds messages, drops the oldest and delivers the newest out of order", () => {
     const lines = recorded(
       "cluster 2 voters, window of 4 messages",
       "elect 1",
@@ -83,13 +83,13 @@ describe("a scenario that is played", () => {
     assert.deepEqual(after("drop 1 -> 2"), []);
   });
 
-  it("keeps of a crashed member's writes those that a script lets reach the disk", () => {
+  it("keeps only as many in-flight writes after a crash as the script specifies", () => {
     const steps = ["cluster 1 voter", "elect 1", "hold disk of 1", "propose x, y on 1"];
     assert.equal(run(...recorded(...steps, "crash 1 keeping 1 write", "start 1", "expect log of 1 ends 2/3")), null);
     assert.equal(run(...recorded(...steps, "crash 1", "start 1", "expect log of 1 ends 2/2")), null);
   });
 
-  it("lets a member that finds its own state impossible stop", () => {
+  it("stops a member that detects an invariant violation", () => {
     const lines = recorded("cluster 1 voter", "elect 1", "clock of 1 goes back 5 s", "read a on 1");
     assert.match(lines.at(-1) ?? "", /^> 1 stops: time went from/);
   });

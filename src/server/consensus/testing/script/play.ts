@@ -1,4 +1,4 @@
-/** Plays a scenario: carries its steps out one after the other and records what the engines do. */
+/** Runs a scenario's steps in order and records the engines' output. */
 
 import { commands } from "./commands.ts";
 import { describeDifference } from "./diff.ts";
@@ -13,9 +13,9 @@ import { parseSetup } from "./setup.ts";
 const formats: ReadonlyMap<string, ProtocolFormat> = new Map([["raft", raftFormat]]);
 
 export interface PlayResult {
-  /** What was recorded, of the steps that ran. */
+  /** The output of each step that completed. */
   readonly outputs: ReadonlyMap<Step, readonly string[]>;
-  /** Why a step could not be carried out, or what did not hold; null: the scenario went to its end. */
+  /** The step that could not run or whose expectation failed. Null if the scenario ran to the end. */
   readonly failure: { readonly step: Step; readonly error: Error } | null;
 }
 
@@ -34,7 +34,9 @@ export function play(scenario: Scenario): PlayResult {
   return { outputs, failure: null };
 }
 
-/** What is wrong with a scenario that was played, in words to print; null: it went as recorded. */
+/**
+ * Returns a printable report of the output differences and the failed step, or null if the run matched the recording.
+ */
 export function describeFailures(scenario: Scenario, { outputs, failure }: PlayResult): string | null {
   const problems: string[] = [];
   for (const [step, output] of outputs) {
@@ -46,7 +48,7 @@ export function describeFailures(scenario: Scenario, { outputs, failure }: PlayR
   return `${scenario.title}\n${scenario.description}\n\n${problems.join("\n\n")}\n`;
 }
 
-/** The scenario's file with what was recorded now; steps that did not run keep what they had. */
+/** Returns the scenario file's text with the new output. Steps that did not run keep their recorded output. */
 export function rewrite(scenario: Scenario, { outputs }: PlayResult): string {
   return formatScenario(scenario, (step) => outputs.get(step) ?? step.output);
 }
@@ -55,7 +57,7 @@ class Player {
   #format: ProtocolFormat = raftFormat;
   #cluster: ScriptedCluster | null = null;
 
-  /** One step; the lines it leaves. */
+  /** Runs one step and returns its output lines. */
   execute(line: string): readonly string[] {
     const engine = /^engine (?<name>\w+)$/.exec(line)?.groups?.["name"];
     const setup = /^cluster (?<setup>.+)$/.exec(line)?.groups?.["setup"];
@@ -94,7 +96,10 @@ function runCommand(cluster: ScriptedCluster, line: string): readonly string[] {
   return describeChanges(before, cluster.statuses());
 }
 
-/** `3: leader in epoch 2, log to 2, commit 2`, and who takes part where that is news. */
+/**
+ * Returns one line for each member whose status changed, such as `3: leader in epoch 2, log to 2, commit 2`. Appends
+ * the membership if that changed.
+ */
 function describeChanges(
   before: ReturnType<ScriptedCluster["statuses"]>,
   after: ReturnType<ScriptedCluster["statuses"]>,

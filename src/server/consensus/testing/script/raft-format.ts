@@ -1,4 +1,4 @@
-/** Raft's messages and hard state in words. `[3]` is the sender's epoch. */
+/** Formats Raft messages and hard state for transcripts. The prefix `[3]` is the sender's epoch. */
 import { engines } from "../../engines.ts";
 import { decodeHardState } from "../../raft/hard-state.ts";
 import { decodeMessage, type Envelope, type Message } from "../../raft/messages.ts";

@@ -1,4 +1,4 @@
-/** The language's reference for its README, made from the tables that the player reads. */
+/** Generates the scenario language reference in the README from the command tables. */
 import { sections } from "./commands.ts";
 import { expectationSections } from "./expectations.ts";
 import { setupParts } from "./setup.ts";
@@ -13,7 +13,7 @@ function table(title: string, prefix: string, rows: readonly Row[]): string {
   return [`### ${title}`, "", "| reads | does |", "| --- | --- |", ...lines].join("\n");
 }
 
-/** As Markdown, from the first heading on. */
+/** Returns the reference as Markdown, starting at its first heading. */
 export function reference(): string {
   const engine = { pattern: "engine {name}", description: "Which protocol plays: `raft`, also if nothing is said." };
   const cluster = {

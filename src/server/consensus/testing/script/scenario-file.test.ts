@@ -16,12 +16,12 @@ const text = [...header, "", "cluster 3 voters", "# prose", "elect 1", "> one", 
 const stepsOf = (source: string): Step[] => parseScenario(source).parts.filter((part) => part.kind === "step");
 
 describe("a scenario file", () => {
-  it("says in its head what it is about", () => {
+  it("parses the title, numbers, source and description from the header", () => {
     const { title, numbers, source, description } = parseScenario(text);
     assert.deepEqual([title, numbers, source, description], ["Title", [2, 5], "a paper; a thread", "It goes\nwrong."]);
   });
 
-  it("has steps with what was recorded, and comes back as it was", () => {
+  it("parses steps with their recorded output, and formats back to the same text", () => {
     assert.deepEqual(
       stepsOf(text).map(({ line, text: step, output }) => [line, step, output]),
       [
@@ -36,7 +36,7 @@ describe("a scenario file", () => {
     );
   });
 
-  it("is refused without a title, a number, a source or a reason, and with output that belongs to no step", () => {
+  it("is rejected if the title, number, source or description is missing, or if output has no step", () => {
     const without = (line: number): string => header.filter((_, i) => i !== line).join("\n");
     assert.throws(() => parseScenario(""), /begins with its title/);
     assert.throws(() => parseScenario(without(2)), /"Title": the header must have a line "# scenario 2, 5"/);

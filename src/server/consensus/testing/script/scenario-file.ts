@@ -1,28 +1,28 @@
 /**
- * A named scenario as a text file: a head in comments that says what it is about, then steps, and under each step what
- * the engines did, as recorded.
+ * The scenario file format: a comment header that describes the scenario, then the steps, each followed by the engines'
+ * recorded output.
  *
  *     # Title
  *     #
  *     # scenario 2, 5
- *     # source   where it was first seen; may go on
- *     #          in further lines
+ *     # source   where the failure was first reported; may continue
+ *     #          on indented lines
  *     #
- *     # What goes wrong in a wrong implementation, in prose.
+ *     # A description of how an incorrect implementation fails.
  *
  *     cluster 3 voters
- *     # A comment belongs to the story.
+ *     # Comments may appear between steps.
  *     elect 1
  *     > 1: leader in epoch 2, log to 2, commit 2
  */
 
-/** One command, with what was recorded when it ran. */
+/** A command and its recorded output. */
 export interface Step {
   readonly kind: "step";
-  /** From 1. */
+  /** The 1-based line number. */
   readonly line: number;
   readonly text: string;
-  /** The golden lines, without their `> `. */
+  /** The recorded (golden) output lines, without the `> ` prefix. */
   readonly output: readonly string[];
 }
 
@@ -37,18 +37,18 @@ export interface Scenario {
   /** Numbers in the table of known failures, docs/internals/scenarios.md. */
   readonly numbers: readonly number[];
   readonly source: string;
-  /** What goes wrong in a wrong implementation. */
+  /** Describes how an incorrect implementation fails. */
   readonly description: string;
-  /** The whole file, head included, in order. */
+  /** All lines of the file in order, including the header. */
   readonly parts: readonly (Step | Prose)[];
 }
 
-/** A scenario file that cannot be read, or a step that cannot be carried out: names the line and what to do. */
+/** Thrown for a malformed scenario file or a step that cannot run. */
 export class ScriptError extends Error {
   override readonly name = "ScriptError";
 }
 
-/** @throws ScriptError naming the line that does not fit. */
+/** @throws ScriptError if the header is incomplete or an output line does not follow a step. */
 export function parseScenario(text: string): Scenario {
   const parts: (Step | Prose)[] = [];
   const lines = text.split("\n");
@@ -93,7 +93,7 @@ function parseHeader(parts: readonly (Step | Prose)[]): Omit<Scenario, "parts"> 
   return { title, numbers, source: source.join(" "), description };
 }
 
-/** The file's text with other recorded lines: `outputOf` gives those of each step. */
+/** Serializes the scenario, using `outputOf` for each step's output lines. */
 export function formatScenario(scenario: Scenario, outputOf: (step: Step) => readonly string[]): string {
   const lines: string[] = [];
   for (const part of scenario.parts) {

@@ -1,9 +1,9 @@
 /**
- * A cluster of engines under hand control, for scenarios: nothing happens unless a script says so.
+ * A cluster of engines driven entirely by a scenario script.
  *
- * Time stands still while messages arrive and disks work: after each command everything that is not held, cut or lost
- * goes its way, in the order it was begun, until all is quiet (`settle`). Time passes only in `wait` and `timeOut`. The
- * safety properties look on at every step.
+ * Message delivery and disk writes take no simulated time. After each command, `settle` processes all pending events in
+ * FIFO order, except those that the script holds or drops. The clock advances only in `wait` and `timeOut`. The safety
+ * properties are checked at every step.
  */
 import type { MemberId } from "../../../../environment.ts";
 import { InvariantViolation } from "../../../../errors.ts";
@@ -26,18 +26,18 @@ import { formatEffects, formatStatus, Transcript } from "./transcript.ts";
 export interface ScriptedClusterSetup {
   readonly voters: readonly MemberId[];
   readonly learners: readonly MemberId[];
-  /** Started with nothing, to be added later. */
+  /** Members that start with an empty disk, to be added to the cluster later. */
   readonly joiners: readonly MemberId[];
   readonly engine: Partial<EngineOptions>;
-  /** The safety properties look on. */
+  /** Whether the safety properties are checked. */
   readonly checkSafety: boolean;
 }
 
-/** Members get a tick this often, in ms of true time. */
+/** The tick interval, in ms of simulated global time. */
 export const tickMs = 25;
-/** More events without time passing than any script needs: somebody answers somebody for ever. */
+/** Limit on the events in one `settle` call. Exceeding it indicates an endless exchange of messages. */
 const maxEvents = 20_000;
-/** Longer than any election timeout of a script. */
+/** How long `timeOut` waits for a member to act. Longer than any election timeout in a script. */
 const maxTimeoutWaitMs = 60_000;
 
 export class ScriptedCluster {
@@ -52,12 +52,12 @@ export class ScriptedCluster {
   readonly #kind: EngineKind;
   #work: (() => void)[] = [];
   #wakes: { readonly at: number; readonly id: MemberId; readonly incarnation: number }[] = [];
-  /** Messages that leave with the drain under way, in words. */
+  /** Transcript lines for the messages sent during the current drain of effects. */
   #sentLines: string[] = [];
-  /** Given out as committed, not applied yet. */
+  /** Entries that are committed but not applied yet, by member. */
   readonly #unapplied = new Map<MemberId, Entry[]>();
   readonly #applyingHeld = new Set<MemberId>();
-  /** The member did something with its last input. */
+  /** Set when a member sends a message or starts a write. `timeOut` waits for it. */
   #acted = false;
 
   constructor(format: ProtocolFormat, setup: ScriptedClusterSetup) {
@@ -93,7 +93,7 @@ export class ScriptedCluster {
     return engine;
   }
 
-  /** How each member stands, and who takes part in its view; in words. */
+  /** Returns the formatted status and membership of each member. */
   statuses(): Map<MemberId, { readonly text: string; readonly members: string }> {
     const statuses = new Map<MemberId, { text: string; members: string }>();
     for (const [id, { engine }] of this.members) {
@@ -106,7 +106,7 @@ export class ScriptedCluster {
 
   // Time and events
 
-  /** Lets everything happen that needs no time. */
+  /** Processes pending events until none are left, without advancing the clock. */
   settle(): void {
     for (let events = 0; this.#work.length > 0; events++) {
       if (events > maxEvents) throw new ScriptError(`the cluster did not settle after ${maxEvents} events`);
@@ -138,7 +138,7 @@ export class ScriptedCluster {
     this.settle();
   }
 
-  /** Time passes, and only this member's process gets to notice, until it does something about it. */
+  /** Advances the clock and ticks only this member, until it sends a message or starts a write. */
   timeOut(id: MemberId): void {
     this.engine(id);
     const end = this.time + maxTimeoutWaitMs;
@@ -160,7 +160,7 @@ export class ScriptedCluster {
     }
   }
 
-  /** A member that finds its own state impossible stops; any other error is one of the test. */
+  /** Stops a member that detected an invariant violation. Any other error is rethrown and fails the test. */
   #halt(member: SimMember, error: unknown): void {
     if (!(error instanceof InvariantViolation)) throw error;
     this.transcript.record(`${member.id} stops: ${error.message}`);
@@ -183,7 +183,7 @@ export class ScriptedCluster {
     member.drain(this.#events);
   }
 
-  /** The process ends; the first `keeping` of the writes under way made it to the disk. */
+  /** Crashes the member. Only its first `keeping` in-flight writes reach the disk. */
   crash(id: MemberId, keeping = 0): void {
     const member = this.member(id);
     this.engine(id);
@@ -194,12 +194,12 @@ export class ScriptedCluster {
     this.clients.dropPendingReads(id);
   }
 
-  /** SIGSTOP: inputs wait. */
+  /** Simulates SIGSTOP: the member's inputs are queued. */
   pause(id: MemberId): void {
     this.member(id).paused = true;
   }
 
-  /** SIGCONT: what waited comes in. */
+  /** Simulates SIGCONT: delivers the queued inputs. */
   resume(id: MemberId): void {
     const member = this.member(id);
     member.paused = false;
@@ -208,14 +208,14 @@ export class ScriptedCluster {
     for (const input of inputs) this.feed(id, input);
   }
 
-  /** The member's clock goes on from where it is, at this rate of true time. */
+  /** Sets the rate of the member's clock relative to global time, without changing its current reading. */
   setClockRate(id: MemberId, rate: number): void {
     const member = this.member(id);
     member.offset = member.clock(this.time) - this.time * rate;
     member.rate = rate;
   }
 
-  /** Completes writes under way, all or the first `count`. */
+  /** Completes the first `count` in-flight writes, or all of them by default. */
   sync(id: MemberId, count: number = Number.POSITIVE_INFINITY): void {
     const { inFlight } = this.member(id).disk;
     if (count !== Number.POSITIVE_INFINITY && count > inFlight.length)
@@ -233,7 +233,7 @@ export class ScriptedCluster {
     this.#apply(this.member(id));
   }
 
-  /** The owner takes a snapshot of what is applied; the engine may forget all but the last `keep` entries of it. */
+  /** Snapshots the applied state and lets the engine compact its log, keeping the last `keep` applied entries. */
   takeSnapshot(id: MemberId, keep: number): void {
     const member = this.member(id);
     const meta = member.snapshotMeta;
@@ -243,7 +243,7 @@ export class ScriptedCluster {
     member.disk.release(meta.index);
   }
 
-  /** A fault takes what was durable from the disk of a member that is down. */
+  /** Applies `damage` to the disk of a stopped member, to simulate the loss of durable data. */
   damageDisk(id: MemberId, damage: (disk: SimMember["disk"]) => void): void {
     const member = this.member(id);
     if (member.up) throw new ScriptError(`member ${id} is running: crash it first`);
@@ -252,19 +252,21 @@ export class ScriptedCluster {
     this.#setDiskChecks(false);
   }
 
-  /** Whether the commit rule asks the disks, which must not lose anything then. */
+  /**
+   * Sets whether the commit rule checker inspects the simulated disks. This is valid only while no disk has lost data.
+   */
   #setDiskChecks(enabled: boolean): void {
     if (this.#properties === null) return;
     const holds: DiskProbe = (id, { index, epoch }) => this.members.get(id)?.disk.holds(index, epoch) === true;
     this.#properties.diskProbe = enabled ? holds : null;
   }
 
-  /** Brings a packet to its receiver. */
+  /** Queues a packet for delivery to its receiver. */
   deliver(packet: Packet): void {
     this.#work.push(packet.onDelivered);
   }
 
-  // Carrying effects out
+  // Effect handling
 
   readonly #events = {
     send: (member: SimMember, message: Outbound): void => this.#send(member, message),
@@ -324,7 +326,7 @@ export class ScriptedCluster {
     this.#apply(member);
   }
 
-  /** The owner's part: applies what was given out, then answers the reads that waited for it. */
+  /** Acts as the state machine: applies the committed entries, then completes the reads that were waiting for them. */
   #apply(member: SimMember): void {
     const { id, incarnation } = member;
     if (!this.#applyingHeld.has(id)) {

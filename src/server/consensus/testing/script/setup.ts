@@ -1,11 +1,11 @@
-/** The first step of a scenario: who takes part, and with which options. */
+/** Parses the `cluster` line of a scenario, which sets the members and the engine options. */
 import type { MemberId } from "../../../../environment.ts";
 import type { EngineOptions } from "../../engine.ts";
 import { type Command, Commands } from "./patterns.ts";
 import { ScriptError } from "./scenario-file.ts";
 import type { ScriptedClusterSetup } from "./scripted-cluster.ts";
 
-/** What the parts of a `cluster` line add up to. */
+/** The settings accumulated from the parts of a `cluster` line. */
 interface Draft {
   voters: number;
   learners: number;
@@ -20,7 +20,7 @@ const option = (pattern: string, description: string, set: (draft: Draft, value:
   run: (draft, slots) => set(draft, slots.has("span") ? slots.span() : slots.number()),
 });
 
-/** What may stand in a `cluster` line, separated by commas. Members are numbered in the order of the first three. */
+/** The comma-separated parts of a `cluster` line. IDs are assigned to voters first, then learners, then joiners. */
 export const setupParts: readonly Command<Draft>[] = [
   option("{count} voter(s)", "Members that found the group.", (draft, n) => (draft.voters = n)),
   option("{count} learner(s)", "Founding members that do not vote.", (draft, n) => (draft.learners = n)),
@@ -49,7 +49,7 @@ export const setupParts: readonly Command<Draft>[] = [
 
 const parts = new Commands(setupParts);
 
-/** @throws ScriptError for a part that does not fit, or a group without voters. */
+/** @throws ScriptError if a part is not recognized or the cluster has no voters. */
 export function parseSetup(text: string): ScriptedClusterSetup {
   const draft: Draft = { voters: 0, learners: 0, joiners: 0, checkSafety: true, engine: {} };
   for (const part of text.split(", ")) parts.execute(draft, part);

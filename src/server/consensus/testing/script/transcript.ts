@@ -1,9 +1,12 @@
-/** What the engines of a bench do, in lines: what a scenario records. */
+/** Records the engines' activity in a scripted cluster as lines of text. */
 import type { Effects, Status } from "../../engine.ts";
 import type { Clients } from "./clients.ts";
 import { formatEntries, formatEntry, formatPosition, type ProtocolFormat } from "./format.ts";
 
-/** news: without what goes back and forth all the time; nothing: only how the members stand in the end. */
+/**
+ * How much is recorded. "news" omits periodic messages such as heartbeats. "nothing" records no events, so a step shows
+ * only the resulting status changes.
+ */
 export type Detail = "everything" | "news" | "nothing";
 
 export class Transcript {
@@ -14,7 +17,7 @@ export class Transcript {
     if (this.detail !== "nothing") this.#lines.push(line);
   }
 
-  /** What was said since the last call. */
+  /** Returns and clears the lines recorded since the last call. */
   take(): string[] {
     const lines = this.#lines;
     this.#lines = [];
@@ -22,7 +25,7 @@ export class Transcript {
   }
 }
 
-/** The effects of one drain in lines. `sent` are the messages that left with it, in words already. */
+/** Formats one drain of effects as transcript lines. `sent` holds the already formatted messages of that drain. */
 export function formatEffects(
   member: bigint,
   effects: Effects,
@@ -59,7 +62,7 @@ function formatWrite({ write }: Effects, format: ProtocolFormat): string | null 
   return `#${write.number}: ${parts.join("; ")}`;
 }
 
-/** `leader in epoch 2, log to 5, commit 4` */
+/** Formats a status, such as `leader in epoch 2, log to 5, commit 4`. */
 export function formatStatus(status: Status): string {
   const { role, leader, epoch, lastIndex, commit, settled, untrusted, diskStalled } = status;
   const roleText = role === "follower" ? (leader === 0n ? "follower of nobody" : `follower of ${leader}`) : role;

@@ -1,7 +1,7 @@
 /**
- * A deposed leader comes back with a tail that others have replaced, and crashes when it has begun to write the right one:
- * its next life is sent its log anew, piece by piece, in front of the wrong tail (figure 2: commit no further than the
- * last new entry).
+ * A deposed leader rejoins with a conflicting log tail and crashes while that tail is being replaced. After the restart
+ * it receives the log in small batches that end before the stale tail, which it must not commit (Raft paper, figure 2:
+ * commit no further than the last new entry).
  */
 import type { ScenarioContext } from "../scenario-context.ts";
 
@@ -9,7 +9,8 @@ export function crashDuringTruncation(context: ScenarioContext): void {
   const { random, cluster } = context;
   const old = context.stabilize();
   if (old === 0n) return;
-  // The others hear it, and it does not hear that they have what it sent: nobody knows that it is committed.
+  // The followers receive the entries but their acknowledgements are lost, so no member knows that the entries are
+  // committed.
   for (const id of context.othersThan(old)) cluster.network.cutOneWay(id, old);
   for (let i = 1 + random.below(6); i > 0; i--) context.propose(old, random.below(900));
   cluster.run(2 * cluster.network.maxDelayMs + random.between(1, 20));

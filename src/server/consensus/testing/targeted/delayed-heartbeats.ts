@@ -1,8 +1,10 @@
 /**
- * What a lease is measured with is bent: the leader's clock is slow, the others' are fast; answers to heartbeats, or
- * acknowledgements too, take long to reach the leader, up to about a lease; then the leader is heard no more while they
- * still come in. A lease counted from their arrival outlives the promises it rests on; a read asked after another was
- * elected is vouched for by none of them.
+ * Stresses leader leases with clock skew and delayed responses. The leader's clock may run slow and the followers'
+ * clocks fast. Heartbeat responses, and sometimes acknowledgements, are delayed by up to about one lease duration. Then
+ * the leader's outgoing messages are dropped while the delayed responses still arrive.
+ *
+ * A lease measured from the arrival of a response would outlast the followers' promises. The delayed responses also
+ * must not confirm a read that started after a new leader was elected.
  */
 import { isInCategory } from "../message-parts.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
@@ -24,13 +26,13 @@ export function delayedHeartbeats(context: ScenarioContext): void {
     isInCategory("heartbeatResponse", type) || (acknowledgements && isInCategory("acknowledgement", type));
   cluster.network.extraDelayMs = (from, to, { type }) =>
     to === leader && late.includes(from) && isResponse(type) ? delayMs : 0;
-  // Of what follows it hears nothing but such answers.
+  // Once deposed, the old leader can send nothing and receives only these responses.
   cluster.network.filter = (from, to, { type }) => !deposed || (from !== leader && (to !== leader || isResponse(type)));
   context.inSteps(random.between(delayMs, delayMs + 600), 40, () => context.readFromLeaders());
   deposed = true;
   if (random.chance(0.8)) context.reportLinkLost(leader);
   const replaced = (): boolean => cluster.leader !== leader;
-  // Sometimes nobody asks anything before there is another, and then at once.
+  // In half of the runs, send no requests until a new leader is elected, and then read immediately.
   if (random.chance(0.5)) context.waitFor(replaced, 1_500);
   context.readFromLeaders();
   context.inSteps(random.between(900, 2200), 8, () => {

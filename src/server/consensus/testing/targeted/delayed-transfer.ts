@@ -1,6 +1,6 @@
 /**
- * Leadership is handed over while reads are in flight, and the message that says so comes late: perhaps when the leader
- * has given the transfer up, and hears nothing of the election that follows.
+ * Transfers leadership while reads are in flight, and delays the transfer message. It may arrive after the leader has
+ * aborted the transfer, and the leader does not learn of the election that follows.
  */
 import { isInCategory } from "../message-parts.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
@@ -22,7 +22,7 @@ export function delayedTransfer(context: ScenarioContext): void {
     const acting = context.actingLeader();
     for (const id of context.someOf(context.ids, 0.1)) if (context.isRunning(id)) cluster.read(id);
     if (acting !== 0n && random.chance(0.2)) context.propose(acting, 1);
-    // Just before the target is told, and so not by a word of what follows.
+    // Cut the links to the leader just before the target receives the message, so that the leader misses the election.
     if (cluster.time > deliveredAt - 40 && cluster.network.cut.size === 0) {
       for (const id of context.othersThan(leader)) {
         cluster.network.cutOneWay(id, leader);

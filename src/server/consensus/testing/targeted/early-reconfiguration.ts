@@ -1,4 +1,7 @@
-/** Changes of membership at the worst of times: the moment a leader is elected, several at once, and as it falls again. */
+/**
+ * Requests membership changes immediately after an election, several at a time, and then partitions or crashes the
+ * leader.
+ */
 import type { MemberId } from "../../../../environment.ts";
 import type { MemberRole, MembershipChange } from "../../membership.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
@@ -32,7 +35,7 @@ export function earlyReconfiguration(context: ScenarioContext): void {
   cluster.heal();
 }
 
-/** One member more, less, or another role; sometimes several at once. */
+/** Returns a random change that adds, removes, promotes or demotes one member, or occasionally two. */
 function drawChange(context: ScenarioContext, leader: MemberId): MembershipChange {
   const { random, cluster } = context;
   const { voters } = cluster.engine(leader).status.membership;

@@ -1,6 +1,7 @@
 /**
- * Leaders that fall in the middle of their first acts, each chosen by the schedule: entries of several epochs lie around
- * uncommitted, on some logs each, and those who can win with them are elected in turn (figure 8 of the paper).
+ * Reproduces figure 8 of the Raft paper. A series of selected leaders each fail shortly after their election, leaving
+ * uncommitted entries of several epochs on different logs. Members that can win with those entries are then elected one
+ * after another.
  */
 import type { MemberId } from "../../../../environment.ts";
 import { isInCategory } from "../message-parts.ts";
@@ -12,14 +13,14 @@ export function figureEight(context: ScenarioContext): void {
   const script = random.chance(0.7) ? [a, b, a, b] : [];
   const rounds = script.length + random.below(4);
   for (let round = 0; round < rounds; round++) {
-    // Some of the fallen come back, so that somebody can be elected.
+    // Restart some of the crashed members, so that an election can succeed.
     const preferred = random.chance(0.85) ? (script[round] ?? 0n) : 0n;
     for (const id of context.ids) if (id === preferred || random.chance(0.8)) cluster.start(id);
     cluster.heal();
     const leader = electOne(context, preferred);
     if (leader === 0n) continue;
     appendToFew(context, leader, round === 2 ? b : 0n);
-    // What it sent and has not arrived is lost with it.
+    // Isolating the leader also drops its in-flight messages.
     cluster.isolate(leader);
     if (random.chance(0.5)) cluster.crash(leader, "some");
     cluster.run(cluster.network.maxDelayMs);
@@ -27,7 +28,10 @@ export function figureEight(context: ScenarioContext): void {
   cluster.heal();
 }
 
-/** Only one member may ask for votes: the wanted one, the one with the shortest log that can win, or any that can. */
+/**
+ * Elects a leader by letting only one member request votes: `preferred` if it can win, otherwise the electable member
+ * with the shortest log or a random one. Returns 0n if the election fails.
+ */
 function electOne(context: ScenarioContext, preferred: MemberId): MemberId {
   const { cluster, random } = context;
   const winners = context.ids.filter((id) => context.isRunning(id) && canWin(context, id));
@@ -45,12 +49,15 @@ function electOne(context: ScenarioContext, preferred: MemberId): MemberId {
   cluster.network.filter = (from, _to, { type }) => from === chosen || !isInCategory("candidacy", type);
   const elected = context.waitFor(() => cluster.member(chosen).engine?.status.role === "leader", 5_000);
   cluster.network.filter = () => true;
-  // Before it can say anything.
+  // Isolate the new leader before its first messages are delivered.
   if (elected) cluster.isolate(chosen);
   return elected ? chosen : 0n;
 }
 
-/** Whether enough logs of running members are at most as complete. */
+/**
+ * Returns true if the member's log is at least as up to date as those of a majority of the voters. Only running voters
+ * count.
+ */
 function canWin(context: ScenarioContext, id: MemberId): boolean {
   const { cluster } = context;
   const { membership, lastIndex } = cluster.engine(id).status;
@@ -69,7 +76,10 @@ function epochAt({ cluster }: ScenarioContext, id: MemberId, index: number): num
   return cluster.engine(id).entryAt(index)?.epoch ?? 0;
 }
 
-/** Its entries reach only some of the others, a message or two, before it falls. `never`: who is not reached for sure. */
+/**
+ * Replicates the leader's entries to only some followers, for a message or two. The `excluded` member, unless 0n,
+ * receives none.
+ */
 function appendToFew(context: ScenarioContext, leader: MemberId, excluded: MemberId): void {
   const { cluster, random } = context;
   const reached = context
@@ -77,12 +87,12 @@ function appendToFew(context: ScenarioContext, leader: MemberId, excluded: Membe
     .filter((id) => id !== excluded);
   cluster.heal();
   for (const id of context.othersThan(leader)) if (!reached.includes(id)) cluster.cutBetween(leader, id);
-  // About one message each: what is acknowledged is often less than the whole log.
+  // Each entry fills about one message, so followers often acknowledge only part of the log.
   for (let i = random.below(4); i > 0; i--) context.propose(leader, 300 + random.below(900));
   const { commit } = cluster.engine(leader).status;
   const draw = random.below(3);
   if (draw === 0) cluster.run(random.between(0, 3 * cluster.network.maxDelayMs + 8));
   else if (draw === 1) for (let events = random.below(80); events > 0; events--) cluster.advance(cluster.time + 100);
-  // It has just committed something, and nobody knows.
+  // Stop as soon as the leader commits an entry, before any follower learns of it.
   else context.waitFor(() => (cluster.member(leader).engine?.status.commit ?? 0) > commit, 1_000);
 }

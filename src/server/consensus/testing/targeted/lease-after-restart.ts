@@ -1,6 +1,6 @@
 /**
- * A leader is cut off, and the members whose promises its lease rests on restart and elect another at once: a promise
- * that a restart forgets is found out.
+ * Isolates the leader, then restarts the followers that granted its lease and lets them hold an election immediately.
+ * This detects a lease promise that does not survive a restart.
  */
 import type { ScenarioContext } from "../scenario-context.ts";
 

@@ -1,6 +1,6 @@
 /**
- * Entries are committed by a bare quorum, one of which then loses them from its disk and meets those who never had them:
- * together they would be a quorum, if its vote counted.
+ * A minimal quorum commits entries. One of its members then loses them from its disk and is partitioned with the
+ * members that never had them. Together they would form a quorum if the damaged member's vote counted.
  */
 import { majority } from "../../membership.ts";
 import type { ScenarioContext } from "../scenario-context.ts";

@@ -1,6 +1,7 @@
 /**
- * Many members are replaced in one step, and the leader falls when the new ones know that it is done and the old ones do
- * not: each camp goes by its own members, and may be a quorum of them. Or everybody falls, and must know what was done.
+ * Replaces many members in one change. The leader fails when the new members know that the change is complete and the
+ * old members do not, so each side uses its own membership and may form a quorum of it. Alternatively, all members
+ * crash and must recover the membership from disk.
  */
 import type { MemberId } from "../../../../environment.ts";
 import type { ScenarioContext } from "../scenario-context.ts";

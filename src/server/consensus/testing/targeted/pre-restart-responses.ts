@@ -1,6 +1,6 @@
 /**
- * Answers to a member's former life reach the new one, which asks the same things again: whatever it numbers from one in
- * each life is answered by what was true before (etcd-io/etcd#20418).
+ * Delays responses to a member until after it has restarted and sent the same requests again. If request IDs restart
+ * from 1 in each incarnation, a stale response is mistaken for a current one (etcd-io/etcd#20418).
  */
 import { isInCategory } from "../message-parts.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
@@ -12,7 +12,7 @@ export function preRestartResponses(context: ScenarioContext): void {
   const target = context.oneOf(context.ids);
   const delayMs = random.between(50, 600);
   let restarted = false;
-  // What shows the new life that there is a leader comes in time.
+  // Messages that announce the leader are not delayed, so that the restarted member can find it.
   cluster.network.extraDelayMs = (_from, to, { type }) =>
     !restarted && to === target && !isInCategory("leadership", type) ? delayMs : 0;
   const read = (): void => {

@@ -1,6 +1,7 @@
 /**
- * What a stale answer needs: a leader cut off (or stopped) that does not know that it was replaced, the others told that
- * its link broke, a write through the new one and a read from everybody who believes to lead.
+ * Sets up a stale read. The leader is partitioned or paused and does not know that it has been replaced, while the
+ * other members are notified that its link is down. The scenario then writes through the new leader and reads from
+ * every member that considers itself the leader.
  */
 import type { ScenarioContext } from "../scenario-context.ts";
 
@@ -22,7 +23,7 @@ export function staleLeader(context: ScenarioContext): void {
     const acting = context.actingLeader();
     if (acting !== 0n) context.propose(acting, 1);
     cluster.run(random.between(0, gap));
-    // As soon as a process goes on, before what it missed reaches it.
+    // Unpause the old leader without delivering its queued inputs, so that the read reaches it first.
     if (kind === 0 && i > 5 && random.chance(0.1)) cluster.member(leader).paused = false;
     context.readFromLeaders();
   }

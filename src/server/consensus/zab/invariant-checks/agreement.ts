@@ -3,11 +3,11 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
 import { Deliveries } from "./deliveries.ts";
 
-/** Of two members, one has delivered all that the other has. */
+/** For any two members, the entries that one delivered are a prefix of those that the other delivered. */
 export class Agreement extends Deliveries implements Property {
   readonly name = "agreement";
   readonly source = "Zab.tla Agreement; DSN 2011 §III";
-  /** By how many were delivered before it. */
+  /** The epoch of the entry delivered at each index. */
   readonly #delivered: (number | undefined)[] = [];
 
   protected override checkDelivery(member: ObservedMember, { index, epoch }: Entry): void {

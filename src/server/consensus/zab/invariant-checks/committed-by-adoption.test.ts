@@ -18,7 +18,10 @@ const entry = command(2, 2);
 
 const options = (id: MemberId) => ({ ...defaultEngine, id, seed: 1 });
 
-/** All hold the entry that member 1, the leader of epoch 2, proposed; some have adopted the epoch. */
+/**
+ * Three members that all store the entry proposed by member 1, the leader of epoch 2. Only `adopters` have adopted that
+ * epoch.
+ */
 class Group {
   readonly members: Map<MemberId, ObservedMember> = new Map();
   readonly property = new CommittedByAdoption({
@@ -44,7 +47,7 @@ class Group {
     return this.members.get(id) as ObservedMember;
   }
 
-  /** Its disk is empty when it comes back. */
+  /** Restarts the member with an empty disk. */
   wipeDisk(id: MemberId): void {
     const start = { state: null, snapshot: null, entries: [], untrusted: true };
     this.member(id).loss = "detectable";
@@ -58,13 +61,13 @@ class Group {
 }
 
 describe("committed by adoption", () => {
-  it("those who hold an entry and have not adopted its epoch are no quorum", () => {
+  it("reports a commit if a quorum has the entry but has not adopted its epoch", () => {
     assertViolation("committed by adoption", /entry 2 in epoch 2 without a quorum: .* adopted only by 1/, () =>
       new Group(1n).commit(),
     );
   });
 
-  it("a quorum that has adopted is enough, and was, although one loses its disk before it is counted", () => {
+  it("accepts a commit by a quorum of adopters, even if one later loses its disk", () => {
     const group = new Group(1n, 2n);
     group.commit();
     group.wipeDisk(2n);

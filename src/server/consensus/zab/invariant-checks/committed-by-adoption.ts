@@ -6,25 +6,28 @@ import { isCommitQuorum } from "../../invariant-checks/quorum.ts";
 import { currentEpochOf } from "./current-epoch.ts";
 
 /**
- * Whoever counts for a commit has adopted the leader's epoch on its disk. The electing order asks for the current epoch
- * before the last entry: of two, the one that adopted and holds less goes before the one that holds the entry and did
- * not, so that the entry would be dropped.
+ * Every member that counts towards a commit has durably adopted the leader's epoch. Elections compare the current epoch
+ * before the last entry. A member that adopted the epoch but lacks the entry would therefore beat one that has the
+ * entry but did not adopt the epoch, and the entry would be lost.
  *
- * Beside the ten of the specification, in which a follower acknowledges nothing before NEWLEADER. Here a late follower's
- * disk takes proposals that come before NEWLEADER in its stream.
+ * This is not one of the specification's ten properties, because there a follower acknowledges nothing before
+ * NEWLEADER. Here a late follower persists the proposals that precede NEWLEADER in its stream.
  */
 export class CommittedByAdoption implements Property {
   readonly name = "committed by adoption";
   readonly source = "Zab (DSN 2011) §V, phases 2 and 3; Zab.tla LeaderProcessACK, LeaderProcessACKLD";
   readonly #group: ObservedGroup;
-  /** The highest current epoch that was seen on each disk. */
+  /** The highest current epoch seen on each member's disk. */
   readonly #adopted = new Map<MemberId, number>();
 
   constructor(group: ObservedGroup) {
     this.#group = group;
   }
 
-  /** The next start may find less, where a disk lost what it had: it counted rightly until then. */
+  /**
+   * Records the adopted epoch before a restart. The disk may have lost it, but the member's earlier acknowledgements
+   * were valid.
+   */
   starting(member: ObservedMember, _start: EngineStart): void {
     this.#adoptedEpoch(member);
   }
@@ -33,7 +36,7 @@ export class CommittedByAdoption implements Property {
     if (firstNew > to) return;
     const { before, now, options } = member;
     const epoch = before.role === "leader" ? before.epoch : now.role === "leader" ? now.epoch : null;
-    // Who commits without leading is the commit rule's.
+    // Commits by a non-leader are covered by the commit rule checker.
     if (epoch === null) return;
     const entryEpoch = member.engine.entryAt(to)?.epoch ?? 0;
     const counts = (id: MemberId): boolean => {

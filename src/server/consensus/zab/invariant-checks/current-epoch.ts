@@ -1,4 +1,4 @@
-/** The newest epoch whose leader's history a member had adopted, by its state on disk; 0: none, or the bytes are none of Zab's. */
+/** Returns the current epoch in an encoded hard state, or 0 if the state is missing or not valid for Zab. */
 import { DecodeError } from "../../bytes.ts";
 import { decodeHardState } from "../hard-state.ts";
 

@@ -1,15 +1,15 @@
 /**
- * What members deliver, for the promises of an atomic broadcast: a property looks at each entry that a member gives out.
+ * Base class for the atomic broadcast properties, which check each entry that a member delivers (reports as committed).
  *
- * A member delivers from behind the snapshot that its life starts from or that it installs; the snapshot stands for
- * everything before.
+ * Delivery resumes after the snapshot that a member starts from or installs. The snapshot represents all earlier
+ * entries.
  */
 import type { Effects, EngineStart, Entry, Position } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 
 const beginning: Position = { index: 0, epoch: 0 };
 
-/** Calls `look` with each delivered entry and the position delivered before it in this life. */
+/** Calls `checkDelivery` with each delivered entry and the position that this incarnation delivered before it. */
 export abstract class Deliveries {
   readonly #last = new Map<ObservedMember, Position>();
 
@@ -28,7 +28,7 @@ export abstract class Deliveries {
   protected abstract checkDelivery(member: ObservedMember, entry: Entry, before: Position): void;
 }
 
-/** A zxid, as a word. */
+/** Formats a zxid as `epoch/index`. */
 export function formatZxid({ index, epoch }: Position): string {
   return `${epoch}/${index}`;
 }

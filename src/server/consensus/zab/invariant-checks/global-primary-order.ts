@@ -3,7 +3,7 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
 import { Deliveries, formatZxid } from "./deliveries.ts";
 
-/** What a leader of an earlier epoch proposed is delivered before what one of a later epoch did. */
+/** Entries of an earlier epoch are delivered before entries of a later epoch. */
 export class GlobalPrimaryOrder extends Deliveries implements Property {
   readonly name = "global primary order";
   readonly source = "Zab.tla GlobalPrimaryOrder; DSN 2011 §III";

@@ -4,7 +4,7 @@ import { type Property, violated } from "../../invariant-checks/property.ts";
 import { Deliveries } from "./deliveries.ts";
 import type { Proposals } from "./proposals.ts";
 
-/** What is delivered was proposed by a leader, in that epoch, as it is. */
+/** Every delivered entry was proposed by a leader, with the same zxid and contents. */
 export class Integrity extends Deliveries implements Property {
   readonly name = "integrity";
   readonly source = "Zab.tla Integrity; DSN 2011 §III";

@@ -15,13 +15,13 @@ import { LeaderHasLatestHistory } from "./leader-has-latest-history.ts";
 const genesisEntry = genesis(createMembership([1n, 2n, 3n]), new Uint8Array(0)).entries[0] as Entry;
 const message = { type: "ackEpoch", epoch: 3, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
 
-/** Three members, of which 1 prepares epoch 3. */
+/** A group of three members in which member 1 prepares epoch 3. */
 class Group {
   readonly property = new LeaderHasLatestHistory();
   readonly #members = new Map<MemberId, ObservedMember>();
   readonly #engines = new Map<MemberId, FakeEngine>();
 
-  /** What a member has on disk, and whether it had adopted epoch 2. */
+  /** Starts a member with these entries on disk. `adopted` is true if it has adopted epoch 2. */
   start(id: MemberId, entries: readonly Entry[], adopted = true): this {
     const member = new ObservedMember(id, zabInspector);
     const state = encodeHardState({
@@ -38,7 +38,7 @@ class Group {
     return this;
   }
 
-  /** Member 1 leads epoch 3, which these have accepted from it. */
+  /** Makes member 1 the leader of epoch 3, after the given members have accepted that epoch from it. */
   lead(...acceptedBy: readonly MemberId[]): void {
     for (const id of acceptedBy) {
       const member = this.#members.get(id) as ObservedMember;
@@ -52,22 +52,22 @@ class Group {
   }
 }
 
-describe("a leader knows most", () => {
+describe("leader has latest history", () => {
   const entries = [command(2, 2), command(2, 3)];
 
-  it("one of a bare quorum had an entry more", () => {
+  it("reports a leader if a member of its minimal quorum has a longer log", () => {
     const group = new Group().start(1n, entries.slice(0, 1)).start(2n, entries);
     assertViolation("leader has latest history", /epoch 3 .* 2 had epoch 2, last entry 3 of epoch 2/, () =>
       group.lead(1n, 2n),
     );
   });
 
-  it("who adopted the last leader's history knows more than who only has the longer one", () => {
+  it("reports a leader with a longer log if a member of its quorum has a later current epoch", () => {
     const group = new Group().start(1n, entries, false).start(2n, []);
     assertViolation("leader has latest history", /2 had epoch 2/, () => group.lead(1n, 2n));
   });
 
-  it("a quorum without that one is enough", () => {
+  it("accepts a leader that has a quorum without the member that is ahead", () => {
     const group = new Group().start(1n, []).start(2n, entries).start(3n, []);
     assert.doesNotThrow(() => group.lead(1n, 2n, 3n));
   });

@@ -7,20 +7,21 @@ import { compareHistories, describeHistory, type History } from "../history.ts";
 import { currentEpochOf } from "./current-epoch.ts";
 
 interface Acceptance {
-  /** Who prepared the epoch. */
+  /** The prospective leader that proposed the epoch. */
   readonly proposer: MemberId;
-  /** What the member knew. It takes nothing of earlier epochs any more. */
+  /** The member's history when it accepted the epoch. It takes no more entries from earlier epochs after that. */
   readonly history: History;
 }
 
 /**
- * Whoever leads an epoch has it accepted by a quorum of which nobody knew more: whatever was committed before is known to
- * one of them. It fails as soon as such a leader is there; others need an entry that was committed and is dropped.
+ * A leader's epoch was accepted by a quorum in which no member had a later history, so the leader has every entry
+ * committed earlier. This check fails as soon as a leader without such a quorum is established, whereas the other
+ * checks fail only once a committed entry is lost.
  */
 export class LeaderHasLatestHistory implements Property {
   readonly name = "leader has latest history";
   readonly source = "Zab (DSN 2011) §V, phase 1; Zab.tla LeaderProcessACKEPOCH; ZooKeeper Leader.waitForEpochAck";
-  /** By epoch, then by member. */
+  /** The recorded acceptances, keyed by epoch and then by member. */
   readonly #accepted = new Map<number, Map<MemberId, Acceptance>>();
 
   messageSeen(sender: ObservedMember, to: MemberId, { vote, epoch }: InspectedMessage): void {
@@ -36,7 +37,7 @@ export class LeaderHasLatestHistory implements Property {
     if (now.role !== "leader" || member.staysLeader) return;
     const accepted = this.#accepted.get(now.epoch);
     const own = accepted?.get(member.id)?.history;
-    // Who is alone asks nobody.
+    // A single voter sends no LEADERINFO, so there is nothing to check.
     if (accepted === undefined || own === undefined) return;
     const counts = (id: MemberId): boolean => {
       const other = accepted.get(id);

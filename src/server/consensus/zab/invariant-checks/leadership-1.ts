@@ -1,7 +1,7 @@
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "../../invariant-checks/property.ts";
 
-/** No two members lead the same epoch now. */
+/** No two members lead the same epoch at the same time. */
 export class Leadership1 implements Property {
   readonly name = "leadership 1";
   readonly source = "Zab.tla Leadership1";

@@ -6,8 +6,8 @@ import { type Property, violated } from "../../invariant-checks/property.ts";
 import { decodeHardState } from "../hard-state.ts";
 
 /**
- * No two members ever took an epoch up with a history of their own, from synchronisation on: what a disk says that
- * accepted an epoch from itself and has adopted it.
+ * No two members ever start synchronisation as the leader of the same epoch. This is detected from a hard state write
+ * in which a member has adopted an epoch that it accepted from itself.
  */
 export class Leadership2 implements Property {
   readonly name = "leadership 2";
@@ -16,7 +16,7 @@ export class Leadership2 implements Property {
 
   drained(member: ObservedMember, { write }: Effects): void {
     const { role } = member.now;
-    // Who failed to lead an epoch may follow another into it.
+    // A member that failed to establish an epoch may later adopt it as a follower.
     if (write === null || write.state === null || (role !== "candidate" && role !== "leader")) return;
     const epoch = ownAdoptedEpoch(member.id, write.state);
     if (epoch === null) return;

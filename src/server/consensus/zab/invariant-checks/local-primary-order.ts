@@ -4,7 +4,7 @@ import { type Property, violated } from "../../invariant-checks/property.ts";
 import { Deliveries } from "./deliveries.ts";
 import type { Proposals } from "./proposals.ts";
 
-/** What one leader proposed is delivered in its order, with nothing left out. */
+/** The proposals of one leader are delivered in order and without gaps. */
 export class LocalPrimaryOrder extends Deliveries implements Property {
   readonly name = "local primary order";
   readonly source = "Zab.tla LocalPrimaryOrder; DSN 2011 §III";
@@ -19,7 +19,7 @@ export class LocalPrimaryOrder extends Deliveries implements Property {
     const counter = this.#proposals.counter(entry);
     const last = before.epoch === entry.epoch ? this.#proposals.counter(before) : null;
     const expected = last === null ? 0 : last + 1;
-    // What is behind a snapshot of another epoch begins with the epoch's first proposal as well.
+    // After an entry or snapshot of another epoch, delivery must start with this epoch's first proposal.
     if (counter === null || counter === expected) return;
     const description = `delivers proposal ${counter} of epoch ${entry.epoch} where ${expected} was due`;
     violated(this, member, description, { index: entry.index });

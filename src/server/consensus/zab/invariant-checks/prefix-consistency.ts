@@ -1,4 +1,4 @@
-/** What two members hold for committed is the same, as far as the shorter goes. */
+/** The committed logs of any two members are equal up to the length of the shorter one. */
 import type { EngineStart, Entry } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
@@ -12,7 +12,7 @@ interface CommittedEntry {
 export class PrefixConsistency implements Property {
   readonly name = "prefix consistency";
   readonly source = "Zab.tla PrefixConsistency";
-  /** By index, as the first to commit it held it. */
+  /** The first entry that any member committed at each index. */
   readonly #committed: (CommittedEntry | undefined)[] = [];
 
   started(member: ObservedMember, _start: EngineStart): void {

@@ -3,11 +3,11 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
 import { Deliveries } from "./deliveries.ts";
 
-/** A leader proposes only when it has delivered whatever anybody ever delivers of earlier epochs. */
+/** Before it proposes, a leader has delivered every entry of earlier epochs that any member ever delivers. */
 export class PrimaryIntegrity extends Deliveries implements Property {
   readonly name = "primary integrity";
   readonly source = "Zab.tla PrimaryIntegrity; DSN 2011 §III";
-  /** The last index that the leader of an epoch had committed when it first proposed. */
+  /** The commit index of each epoch's leader when it first proposed. */
   readonly #commitAtFirstProposal = new Map<number, number>();
   /** The last delivered index of each epoch. */
   readonly #delivered = new Map<number, number>();

@@ -23,14 +23,17 @@ const noEffects: Effects = new FakeEngine(1n, 1, {
   untrusted: false,
 }).effects();
 
-/** Members that do as a test says; only Zab's own properties look on. */
+/** A group of fake engines controlled by the test. Only the Zab specification's properties are checked. */
 class FakeGroup {
   readonly properties: readonly Property[];
   readonly #members = new Map<MemberId, ObservedMember>();
   readonly #engines = new Map<MemberId, FakeEngine>();
   #writes = 0;
 
-  /** @param only whose properties look on beside the first, which keeps the account of proposals; nobody named: all. */
+  /**
+   * @param only the name of the property to check, or null for all. The first property always runs, because it records
+   * the proposals.
+   */
   constructor(only: string | null = null) {
     const group = { members: this.#members, committed: new CommittedLog(), latestLeaderEpoch: 0 };
     this.properties = specifiedProperties(group).filter(({ name }, i) => only === null || i === 0 || name === only);
@@ -70,7 +73,10 @@ class FakeGroup {
     this.step(id, { lastIndex: engine.base + engine.log.length, ...status });
   }
 
-  /** Becomes the leader of an epoch, with these proposals; what it commits by that. */
+  /**
+   * Makes the member the leader of `epoch` and appends `entries`. `commit` defaults to the end of its log before the
+   * append.
+   */
   lead(id: MemberId, epoch: number, entries: readonly Entry[] = [], commit?: number): void {
     this.step(id, { role: "candidate", epoch, leader: 0n });
     this.save(id, epoch);
@@ -104,7 +110,7 @@ class FakeGroup {
 const noop = (epoch: number, index: number): Entry => ({ epoch, index, kind: EntryKind.noop, data: new Uint8Array(0) });
 
 describe("the ten properties of Zab's specification", () => {
-  it("are ten, each with its source, and hold for what Zab does", () => {
+  it("each cite Zab.tla, and all hold for a correct run", () => {
     const fakes = new FakeGroup();
     assert.equal(fakes.properties.length, 10);
     for (const { source } of fakes.properties) assert.match(source, /Zab\.tla/);
@@ -125,7 +131,7 @@ describe("the ten properties of Zab's specification", () => {
     fakes.deliver(2n, noop(3, 4));
   });
 
-  it("should not be triggered: another transaction by a zxid, a hole, a part that is another's", () => {
+  it("should not be triggered: reports a reused zxid, a gap, and a message sent in the wrong role", () => {
     const twice = new FakeGroup();
     twice.lead(1n, 2, [command(2, 2, "a")]);
     assertViolation("should not be triggered", /reuses a zxid/, () =>
@@ -145,7 +151,7 @@ describe("the ten properties of Zab's specification", () => {
     assertViolation("should not be triggered", /sends 2 ack of epoch 2/, () => wrongRole.send(1n, 2n, "ack", 2));
   });
 
-  it("leadership 1: two lead an epoch at a time", () => {
+  it("leadership 1: reports two simultaneous leaders of an epoch", () => {
     const fakes = new FakeGroup();
     fakes.step(1n, { role: "leader", epoch: 2, leader: 1n });
     assertViolation("leadership 1", /leads epoch 2, which member 1 leads/, () =>
@@ -153,7 +159,7 @@ describe("the ten properties of Zab's specification", () => {
     );
   });
 
-  it("leadership 2: two take an epoch up, however far apart", () => {
+  it("leadership 2: reports two members that start synchronisation in the same epoch at different times", () => {
     const fakes = new FakeGroup();
     fakes.step(1n, { role: "candidate", epoch: 2 });
     fakes.save(1n, 2);
@@ -162,21 +168,21 @@ describe("the ten properties of Zab's specification", () => {
     assertViolation("leadership 2", /in epoch 2, as member 1 did/, () => fakes.save(2n, 2));
   });
 
-  it("prefix consistency: two commit different entries at an index", () => {
+  it("prefix consistency: reports different entries committed at the same index", () => {
     const fakes = new FakeGroup();
     fakes.append(1n, [command(2, 2, "a")], { commit: 2 });
     fakes.append(2n, [command(2, 2, "b")]);
     assertViolation("prefix consistency", /a different entry 2/, () => fakes.step(2n, { commit: 2 }));
   });
 
-  it("integrity: what nobody proposed is delivered", () => {
+  it("integrity: reports a delivered entry that no leader proposed", () => {
     assertViolation("integrity", /no leader proposed/, () => new FakeGroup().deliver(1n, command(2, 2)));
     const altered = new FakeGroup();
     altered.lead(1n, 2, [command(2, 2, "a")]);
     assertViolation("integrity", /no leader proposed/, () => altered.deliver(1n, command(2, 2, "b")));
   });
 
-  it("agreement: two deliver what the other will not", () => {
+  it("agreement: reports two members that deliver different entries at the same index", () => {
     const fakes = new FakeGroup("agreement");
     fakes.lead(1n, 2, [command(2, 2)]);
     fakes.lead(2n, 3, [command(3, 2)]);
@@ -186,7 +192,7 @@ describe("the ten properties of Zab's specification", () => {
     );
   });
 
-  it("total order: an entry is delivered behind another one", () => {
+  it("total order: reports an entry that two members deliver after different predecessors", () => {
     const fakes = new FakeGroup();
     fakes.lead(1n, 2, [command(2, 2), command(2, 3)]);
     fakes.deliver(1n, genesisEntry, command(2, 2), command(2, 3));
@@ -197,7 +203,7 @@ describe("the ten properties of Zab's specification", () => {
     );
   });
 
-  it("local primary order: a leader's proposal is left out", () => {
+  it("local primary order: reports a skipped proposal", () => {
     const fakes = new FakeGroup();
     fakes.lead(1n, 2, [command(2, 2), command(2, 3)]);
     assertViolation("local primary order", /delivers proposal 1 of epoch 2 where 0 was due/, () =>
@@ -205,7 +211,7 @@ describe("the ten properties of Zab's specification", () => {
     );
   });
 
-  it("global primary order: an earlier epoch's entry comes after a later one's", () => {
+  it("global primary order: reports an entry delivered after one of a later epoch", () => {
     const fakes = new FakeGroup();
     fakes.lead(1n, 2, [command(2, 3)]);
     fakes.lead(2n, 3, [command(3, 2)]);
@@ -214,7 +220,7 @@ describe("the ten properties of Zab's specification", () => {
     );
   });
 
-  it("primary integrity: a leader proposes without what is delivered of earlier epochs, before or after", () => {
+  it("primary integrity: reports a leader that lacks an earlier epoch's entry, delivered before or after its election", () => {
     const before = new FakeGroup();
     before.lead(1n, 2, [command(2, 2)]);
     before.deliver(1n, genesisEntry, command(2, 2));

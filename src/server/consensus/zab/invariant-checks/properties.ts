@@ -1,6 +1,6 @@
 /**
- * What Zab demands of a group: the ten properties of its TLA+ specification (`Zab.tla`, apache/zookeeper,
- * zookeeper-specifications/protocol-spec), by its names, and two that the specification takes for granted.
+ * Zab's safety properties: the ten of its TLA+ specification (`Zab.tla`, apache/zookeeper,
+ * zookeeper-specifications/protocol-spec), under the same names, and two that the specification assumes.
  */
 import type { ObservedGroup, Property } from "../../invariant-checks/property.ts";
 import { Agreement } from "./agreement.ts";
@@ -21,7 +21,7 @@ export function zabProperties(group: ObservedGroup): readonly Property[] {
   return [...specifiedProperties(group), new CommittedByAdoption(group), new LeaderHasLatestHistory()];
 }
 
-/** The ten, for one group. The first keeps the account of proposals that others read. */
+/** Returns the specification's ten properties for one group. The first records the proposals that the others read. */
 export function specifiedProperties(group: ObservedGroup): readonly Property[] {
   const proposals = new Proposals();
   return [

@@ -1,12 +1,12 @@
-/** What the leaders of all epochs proposed, by zxid: the specification's `proposalMsgsLog`. */
+/** Records the proposals of all leaders by zxid, like the specification's `proposalMsgsLog`. */
 import type { Entry, Position } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 
-/** One leader's run of proposals. */
+/** The proposals of one epoch. */
 interface EpochProposals {
   /** The first index of the epoch. */
   readonly first: number;
-  /** What each held, in order. */
+  /** The fingerprint of each proposal, in order. */
   readonly fingerprints: number[];
 }
 
@@ -14,8 +14,8 @@ export class Proposals {
   readonly #runs = new Map<number, EpochProposals>();
 
   /**
-   * The next proposal of its epoch, or one that was told before. False: another transaction was proposed by that zxid, or
-   * one before it is missing.
+   * Records the next proposal of an epoch, or accepts a repeated one. Returns false if a different transaction has the
+   * same zxid or an earlier proposal is missing.
    */
   add(entry: Entry): boolean {
     const { epoch, index } = entry;
@@ -31,13 +31,13 @@ export class Proposals {
     return true;
   }
 
-  /** Whether this very transaction was proposed. */
+  /** Returns true if a transaction with this zxid and these contents was proposed. */
   has(entry: Entry): boolean {
     const run = this.#runs.get(entry.epoch);
     return run !== undefined && run.fingerprints[entry.index - run.first] === fingerprint(entry);
   }
 
-  /** How many proposals of its epoch came before this zxid; null: it was not proposed. */
+  /** Returns the number of earlier proposals in the same epoch, or null if this zxid was not proposed. */
   counter({ epoch, index }: Position): number | null {
     const run = this.#runs.get(epoch);
     const counter = index - (run?.first ?? 0);

@@ -1,9 +1,8 @@
 /**
- * What the specification marks as impossible, at the place where it would be done: a proposal that is not its epoch's
- * next, or gives a zxid to another transaction; a proposal, or an acknowledgement, of an epoch by somebody whose part it
- * is not.
+ * Detects the events that the specification marks as impossible: a proposal that leaves a gap in its epoch or reuses a
+ * zxid, a proposal sent by a member other than the epoch's leader, and an acknowledgement sent by that leader.
  *
- * Keeps the account of proposals that other properties read.
+ * Also records the proposals that other properties read.
  */
 import type { MemberId } from "../../../../environment.ts";
 import type { EngineStart, Input } from "../../engine.ts";
@@ -18,14 +17,14 @@ export class ShouldNotBeTriggered implements Property {
   readonly name = "should not be triggered";
   readonly source = "Zab.tla ShouldNotBeTriggered (violatedInvariants: proposalInconsistent, messageIllegal)";
   readonly #proposals: Proposals;
-  /** Who streams a history in an epoch. */
+  /** The member that sends proposals in each epoch. */
   readonly #proposers = new Map<number, MemberId>();
 
   constructor(proposals: Proposals) {
     this.#proposals = proposals;
   }
 
-  /** The first entries of all were proposed by whoever founded the group. */
+  /** Records the genesis entries as proposals, because no leader proposed them. */
   started(member: ObservedMember, { entries }: EngineStart): void {
     if (member.incarnation > 1) return;
     for (const entry of entries) if (entry.index <= member.now.commit) this.#proposals.add(entry);
@@ -43,7 +42,10 @@ export class ShouldNotBeTriggered implements Property {
     }
   }
 
-  /** Several may prepare the same epoch, and ask others into it. Only one gets a quorum, and only then has a history to send. */
+  /**
+   * Several members may prepare the same epoch and send LEADERINFO, but only the one that gets a quorum may send
+   * proposals.
+   */
   messageSeen(sender: ObservedMember, to: MemberId, { type, epoch }: InspectedMessage): void {
     const proposes = type === "propose";
     if (!proposes && !responseTypes.has(type)) return;

@@ -3,11 +3,11 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
 import { Deliveries, formatZxid } from "./deliveries.ts";
 
-/** Whoever delivers b delivers before it what anybody delivered before b. */
+/** If any member delivers a before b, every member that delivers b delivers a first. */
 export class TotalOrder extends Deliveries implements Property {
   readonly name = "total order";
   readonly source = "Zab.tla TotalOrder; DSN 2011 §III";
-  /** What came right before each, by zxid; by induction, all that came before. */
+  /** The immediate predecessor of each delivered entry, by zxid. By induction, this determines all earlier entries. */
   readonly #predecessors = new Map<string, Position>();
 
   protected override checkDelivery(member: ObservedMember, entry: Entry, before: Position): void {

@@ -1,4 +1,4 @@
-/** One Zab engine alone, its peers played by the test: every message and write is looked at by hand. */
+/** Test harness for a single Zab engine. The test acts as its peers and inspects every message and write. */
 import type { MemberId } from "../../../../environment.ts";
 import {
   type Effects,
@@ -34,12 +34,12 @@ export interface HarnessSetup {
   readonly options?: Partial<EngineOptions>;
   readonly limits?: ZabLimits;
   readonly state?: Partial<HardState>;
-  /** Epochs of the entries behind the first one. */
+  /** The epochs of the entries that follow the initial membership entry. */
   readonly epochs?: readonly number[];
   readonly start?: Partial<EngineStart>;
 }
 
-/** An entry as peers would send it. */
+/** Creates a command entry. */
 export function command(epoch: number, index: number, text = `${epoch}/${index}`): Entry {
   return { epoch, index, kind: EntryKind.command, data: new TextEncoder().encode(text) };
 }
@@ -49,24 +49,24 @@ export function membershipEntry(epoch: number, index: number, membership: Member
   return { epoch, index, kind: EntryKind.membership, data };
 }
 
-/** A log by the epochs of its entries, the first of which names the voters. */
+/** Creates a log with one entry for each of the given epochs. The first is the membership entry. */
 export function logOf(epochs: readonly number[], voters: readonly MemberId[] = [1n, 2n, 3n]): Entry[] {
   return epochs.map((epoch, i) =>
     i === 0 ? membershipEntry(epoch, 1, createMembership(voters)) : command(epoch, i + 1),
   );
 }
 
-/** Member 1 with peers; knows who is a voter from entry 1. */
+/** Runs member 1, whose initial membership is in log entry 1. */
 export class ZabHarness {
   readonly engine: Zab;
   now = 1000;
   #write = 0;
   #disk: Entry[];
-  /** The newest state on the disk, or on its way there. */
+  /** The most recently written hard state, which may not be durable yet. */
   state: Uint8Array;
-  /** Of the newest message with one, by peer: as that peer would echo it. */
+  /** The last session number sent to each peer, which that peer would echo. */
   readonly sessions: Map<MemberId, number> = new Map();
-  /** The incarnation that this member knows itself by, from what it sends. */
+  /** The engine's incarnation, taken from the messages that it sends. */
   incarnation = 0;
 
   constructor(setup: HarnessSetup = {}) {
@@ -82,12 +82,12 @@ export class ZabHarness {
     this.engine = new Zab(options, start, this.now, setup.limits ?? defaultLimits);
   }
 
-  /** The log with all that was written. */
+  /** The log after all writes so far, durable or not. */
   get disk(): readonly Entry[] {
     return this.#disk;
   }
 
-  /** Feeds an input and takes the effects. */
+  /** Passes an input to the engine and returns the effects. */
   step(input: Input): HarnessEffects {
     this.engine.step(input, this.now);
     return this.take();
@@ -124,7 +124,7 @@ export class ZabHarness {
     return this.step({ type: "message", from, bytes: joined(encodeMessage(fullEnvelope, message)) });
   }
 
-  /** Everything written so far is on disk. */
+  /** Reports all writes so far as durable. */
   sync(): HarnessEffects {
     return this.step({ type: "durable", write: this.#write });
   }
@@ -134,7 +134,7 @@ export class ZabHarness {
     return this.step({ type: "tick" });
   }
 
-  /** Lets time pass in small ticks until the member looks for a leader. */
+  /** Ticks until the member starts an election. */
   startElection(): HarnessEffects {
     for (let i = 0; i < 200; i++) {
       const effects = this.tick(25);
@@ -143,7 +143,7 @@ export class ZabHarness {
     throw new Error("the member did not start an election");
   }
 
-  /** A peer looks, too, and votes. */
+  /** Delivers a looking peer's vote for `leader`. */
   vote(
     from: MemberId,
     leader: MemberId,
@@ -155,7 +155,7 @@ export class ZabHarness {
     return this.receive(from, message, { epoch: history.epoch, ...envelope });
   }
 
-  /** This member's history, as its votes say. */
+  /** The member's history, as reported in its votes. */
   get history(): History {
     const { lastIndex, epoch } = this.engine.status;
     return { epoch: this.#adopted ?? epoch, last: { index: lastIndex, epoch: this.epochAt(lastIndex) } };
@@ -167,7 +167,10 @@ export class ZabHarness {
     return this.engine.entryAt(index)?.epoch ?? 0;
   }
 
-  /** Looks, and a peer votes for it: it prepares the next epoch, and its own acceptance is on disk. */
+  /**
+   * Wins an election with the votes of `supporters`, so that the member prepares the next epoch, and syncs its own
+   * acceptance.
+   */
   prepare(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     const { history } = this;
     if (this.engine.status.role === "follower") this.startElection();
@@ -179,13 +182,15 @@ export class ZabHarness {
     return effects === null ? synced : { ...synced, sent: [...effects.sent, ...synced.sent] };
   }
 
-  /** A peer accepts the epoch that is prepared, or asks to be let in. */
+  /** Delivers a peer's ACKEPOCH. Pass `counts: false` for a late joiner. */
   accept(from: MemberId, history: History, rest: { counts?: boolean; incarnation?: number } = {}): HarnessEffects {
     const { counts = true, incarnation = 7 } = rest;
     return this.receive(from, { type: "ackEpoch", session: this.session(from), history, counts }, { incarnation });
   }
 
-  /** Has a quorum that has accepted and adopted the epoch: the effects of the moment it leads. */
+  /**
+   * Has `supporters` accept and adopt the epoch. Returns the effects of the step in which the member becomes leader.
+   */
   lead(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     const before = this.history;
     this.prepare(supporters);
@@ -198,7 +203,7 @@ export class ZabHarness {
     return effects;
   }
 
-  /** Leads and has committed the first entry of its epoch. */
+  /** Makes the member the leader and commits the first entry of its epoch. */
   settle(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     this.lead(supporters);
     const { lastIndex } = this.engine.status;
@@ -211,7 +216,7 @@ export class ZabHarness {
     return this.sessions.get(peer) ?? 1;
   }
 
-  /** A peer acknowledges everything up to `index`. */
+  /** Delivers a peer's acknowledgement of all entries up to `index`. */
   ack(from: MemberId, index: number, rest: { adopted?: boolean; incarnation?: number } = {}): HarnessEffects {
     const { adopted = true, incarnation = 7 } = rest;
     const position = { index, epoch: 0 };
@@ -222,7 +227,7 @@ export class ZabHarness {
     );
   }
 
-  /** A peer misses something of its session. */
+  /** Delivers a peer's report of a gap in its session. */
   reportGap(from: MemberId, position: Position): HarnessEffects {
     return this.receive(from, { type: "ack", session: this.session(from), ok: false, adopted: false, position });
   }
@@ -232,9 +237,9 @@ export class ZabHarness {
     return this.step({ type: "propose", id: 1, epoch, data: new TextEncoder().encode(text) });
   }
 
-  // As a follower.
+  // Helpers for testing the member as a follower.
 
-  /** Somebody prepares an epoch, or leads it, and asks this member in. */
+  /** Delivers LEADERINFO from a prospective leader, or from an established one if `leads` is set. */
   invite(
     from: MemberId,
     epoch: number,
@@ -244,7 +249,7 @@ export class ZabHarness {
     return this.receive(from, { type: "leaderInfo", session, transfer }, { epoch, leads });
   }
 
-  /** The next message of a host's session. */
+  /** Delivers a propose message from a leader. */
   stream(from: MemberId, epoch: number, rest: Partial<Propose> & { readonly leads?: boolean }): HarnessEffects {
     const { leads = false, ...message } = rest;
     const { toIncarnation = this.incarnation } = rest;
@@ -253,7 +258,7 @@ export class ZabHarness {
   }
 }
 
-/** The messages of one type among those sent, typed. */
+/** Returns the sent messages of the given type, with their type narrowed. */
 export function ofType<T extends Message["type"]>(
   sent: readonly Sent[],
   type: T,
