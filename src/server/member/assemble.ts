@@ -1,8 +1,9 @@
 /**
- * A whole member put together: storage, links to the other members, replica, front door; started and stopped in the
+ * Assembles a member from its storage, peer transport, replica and client server, and starts and stops them in the
  * right order.
  *
- * The machine it runs on is a part that it is given: `member.ts` gives it the real one, the simulator a simulated one.
+ * The caller supplies the environment (clock, disk and network). `member.ts` passes the real one, and the simulator
+ * passes a simulated one.
  */
 
 import type { Address, Clock, ClusterId, Environment, MemberId } from "../../environment.ts";
@@ -36,13 +37,13 @@ import type { RunningServer, StartOptions } from "./server.ts";
 import { shutDown, stopReplica, transferLeadershipIfLeader } from "./shutdown.ts";
 import { unconfirmedLog } from "./unconfirmed-log.ts";
 
-/** What a member is made of beside its options. */
+/** The dependencies that `assemble` needs in addition to the member's options. */
 export interface MemberDependencies {
   readonly environment: Environment;
-  /** Those that the member may run. */
+  /** The consensus engines that the member can run. */
   readonly engines: Engines;
   readonly openServer: (start: StartOptions) => Promise<RunningServer>;
-  /** CRC-32 of frames; the transport's own unless given. */
+  /** Computes the CRC-32 of peer frames. Default: the transport's own implementation. */
   readonly checksum?: Checksum;
   readonly tuning?: Partial<MemberTuning>;
 }
@@ -67,14 +68,22 @@ export interface RunningMember {
   stop(options?: StopOptions): Promise<void>;
 }
 
-/** The most clocks may differ in speed: 10 % of the time a lease lasts. */
+/** The maximum difference between members' clock rates, as a fraction of the leader lease's duration. */
 const CLOCK_DRIFT = 0.1;
-/** Frames carry snapshot chunks and batches; one request alone may fill a batch. */
+/**
+ * Lower bound of the frame size limit. Frames carry snapshot chunks and batches, and a single request may fill a batch.
+ */
 const MIN_FRAME_LIMIT_BYTES = 16 * 1024 ** 2;
-/** A removed member stays this long, to answer who removed it and to pass on that it is removed. */
+/**
+ * How long a removed member keeps running, so that it can respond to the removal request and inform its peers of the
+ * removal.
+ */
 const REMOVAL_GRACE_MS = 1_000;
 
-/** @throws QuorateError naming what is wrong with the options, the data directory or the cluster. */
+/**
+ * Builds and starts a member. If a step fails, closes everything that was already opened.
+ * @throws QuorateError if the options are invalid, the data directory is unusable or the cluster cannot be joined
+ */
 export async function assemble(options: MemberOptions, dependencies: MemberDependencies): Promise<RunningMember> {
   const cleanups: (() => Promise<void>)[] = [];
   try {
@@ -97,7 +106,7 @@ async function build(
   const failure = Promise.withResolvers<Error>();
   const fail = (error: unknown): void => failure.resolve(isError(error) ? error : new Error(String(error)));
 
-  // The replica exists only after what it is made of; nothing below calls back before it is set.
+  // The replica is created after its storage and transport, so their callbacks reach it through this variable.
   let replica: GroupReplica | null = null;
   let isDiskFull = false;
   const storage = await openBootstrappedStorage(environment, options, identity, tuning, {
@@ -122,7 +131,10 @@ async function build(
   cleanups.push(() => bootstrapId.stop());
 
   let isRemoved = false;
-  /** The member was removed, for good. Who applied that itself, and who was told so by another, end in the same way. */
+  /**
+   * Shuts down after this member is removed from the cluster, whether it applied the removal itself or a peer reported
+   * it.
+   */
   const onRemoved = (source: string): void => {
     if (isRemoved) return;
     isRemoved = true;
@@ -276,7 +288,10 @@ async function build(
   };
 }
 
-/** Opens the data directory; one that was never used gets its first entry before the member takes part in anything. */
+/**
+ * Opens the data directory. If it is unused and belongs to an initial member, first writes the genesis entry, so that
+ * the entry is durable before the member starts.
+ */
 async function openBootstrappedStorage(
   environment: Environment,
   { dataDir: directory, allowOtherFiles = false }: MemberOptions,

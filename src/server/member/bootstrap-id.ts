@@ -2,7 +2,7 @@
  * The random ID that distinguishes clusters bootstrapped with the same URLs and token (docs/internals/transport.md).
  *
  * A member uses only a committed ID. It keeps a copy in a file, because after a restart it cannot tell which log entries
- * are committed until it has heard from a leader, and that leader may belong to the wrong cluster.
+ * are committed until it has received a message from a leader, and that leader may belong to the wrong cluster.
  */
 import type { Environment, Scheduled } from "../../environment.ts";
 import type { PeerTransport } from "../peers/links.ts";
@@ -23,7 +23,7 @@ interface LocalMember {
 }
 
 export class BootstrapId {
-  /** What this member proposes when it publishes its name. */
+  /** The ID that this member proposes when it publishes its name. */
   readonly proposal: BootstrapProposal;
   readonly #environment: Environment;
   readonly #directory: string;
@@ -47,7 +47,7 @@ export class BootstrapId {
     return new BootstrapId(environment, directory, await readBootstrapId(environment.disk, directory), snapshot);
   }
 
-  /** 0n: unknown. */
+  /** The bootstrap ID, or 0n if it is not known yet. */
   get value(): bigint {
     return this.#id || (this.#member?.replica.keyspace.members.bootstrapId ?? 0n);
   }
@@ -98,7 +98,10 @@ export class BootstrapId {
     });
   }
 
-  /** An older version either bootstrapped the cluster without an ID, or wrote a snapshot that omits it. */
+  /**
+   * Obtains an ID for a cluster that was upgraded from an older version, which either bootstrapped the cluster without
+   * an ID or wrote a snapshot that omits it.
+   */
   async #establishAfterUpgrade({ replica, attributes }: LocalMember): Promise<void> {
     if (this.value !== 0n || !replica.keyspace.members.get(replica.memberId)?.name) return;
     const { role, epoch } = replica.status().engine;

@@ -6,7 +6,7 @@ const urls = ["a", "b", "c"].map((host) => `http://${host}:2380`);
 const initial = ["a", "b", "c"].map((name, at) => ({ name, peerUrls: urls.slice(at, at + 1) }));
 const localCluster = newCluster(initial, "c", urls.slice(2), "mine", "raft");
 
-/** Another cluster at the same addresses; who has a name has run. */
+/** Describes a different cluster at the same addresses. A member with a non-empty name has already started. */
 function otherCluster(names: readonly string[]): ClusterDescription {
   const members = names.map((name, at) => ({
     id: BigInt(at + 1),
@@ -18,7 +18,7 @@ function otherCluster(names: readonly string[]): ClusterDescription {
   return { clusterId: 0xabcn, engine: "raft", members, removed: [] };
 }
 
-test("who would found a cluster beside one that runs is told how to join it", () => {
+test("bootstrapping fails with advice on how to join if another cluster is running at the same addresses", () => {
   const cases: readonly (readonly [ClusterDescription, RegExp])[] = [
     [
       otherCluster(["a", "b"]),
@@ -38,7 +38,7 @@ test("who would found a cluster beside one that runs is told how to join it", ()
   }
 });
 
-test("one that was only started, with wrong flags, keeps nobody from founding the right one", () => {
+test("bootstrapping is allowed if the other cluster has no started member, or has the same cluster ID", () => {
   refuseIfOtherClusterRuns(otherCluster(["", "", ""]), localCluster);
   refuseIfOtherClusterRuns({ ...otherCluster(["a", "b", "c"]), clusterId: localCluster.clusterId }, localCluster);
 });

@@ -1,6 +1,6 @@
 /**
- * How a member finds out who it is: from its data directory, from the list of initial members, or from a cluster that
- * already runs. Member and cluster ids are computed as etcd does, so that all initial members agree without talking.
+ * Derives a member's identity from the list of initial members or from the description of a running cluster. Member and
+ * cluster IDs are computed as in etcd, so all initial members agree on them without communicating.
  */
 import { createHash } from "node:crypto";
 import type { ClusterId, MemberId } from "../../environment.ts";
@@ -13,7 +13,7 @@ export interface InitialMember {
   readonly peerUrls: readonly string[];
 }
 
-/** The engine of a cluster that is founded without a word about it, or that does not know of others. */
+/** The engine of a cluster that is bootstrapped without `--engine`, or whose description names no engine. */
 export const DEFAULT_ENGINE = "raft";
 
 export interface InitialCluster {
@@ -22,13 +22,13 @@ export interface InitialCluster {
   readonly members: readonly Member[];
 }
 
-/** What a running cluster says of itself. */
+/** A running cluster, as described by one of its members. */
 export interface ClusterDescription {
   readonly clusterId: ClusterId;
-  /** What all its members run, as in choose-engine.ts. */
+  /** The engine that all members run, in the string format of choose-engine.ts. */
   readonly engine: string;
   readonly members: readonly Member[];
-  /** Ids that are never used again. */
+  /** The IDs of removed members. They are never reused. */
   readonly removed: readonly MemberId[];
   /** Missing in the responses of members of command format 1. */
   readonly responder?: Responder;
@@ -38,7 +38,7 @@ export interface ClusterDescription {
 export interface Responder {
   readonly id: MemberId;
   readonly commandFormat: number;
-  /** 0n: unknown as of `appliedIndex`. */
+  /** The cluster's bootstrap ID, or 0n if the member did not know it at `appliedIndex`. */
   readonly bootstrapId: bigint;
   readonly appliedIndex: number;
 }
@@ -57,8 +57,8 @@ function initialMemberId(peerUrls: readonly string[], token: string): MemberId {
 }
 
 /**
- * The engine is part of what a cluster is: initial members that were given different ones are of different clusters, and
- * their links refuse each other. With Raft the id is the one that etcd computes.
+ * Computes the cluster ID. It covers the engine, so initial members that are configured with different engines belong
+ * to different clusters and refuse each other's connections. With Raft, the ID equals the one that etcd computes.
  */
 export function initialClusterId(ids: readonly MemberId[], engine: string): ClusterId {
   const bytes = Buffer.alloc(ids.length * 8);
@@ -68,7 +68,7 @@ export function initialClusterId(ids: readonly MemberId[], engine: string): Clus
   return hash.digest().readBigUInt64BE(0);
 }
 
-/** @throws QuorateError if this member is not among the initial ones, or they contradict each other. */
+/** @throws QuorateError if this member is not in the list of initial members, or the list is inconsistent */
 export function newCluster(
   initial: readonly InitialMember[],
   name: string,
@@ -99,7 +99,7 @@ export function newCluster(
   }
   const ids = new Set(members.map(({ id }) => id));
   if (ids.size !== members.length) throw configError("two members of --initial-cluster have the same peer URLs");
-  // Names and client URLs are published by each member when it has started; until then it counts as not started.
+  // Each member publishes its name and client URLs once it has started. An empty name marks it as not started.
   const unstarted = members.map((member) => ({ ...member, name: "" }));
   return { clusterId: initialClusterId([...ids], engine), self, members: unstarted };
 }
@@ -125,7 +125,10 @@ export function existingCluster(
   return { clusterId: description.clusterId, self, members: description.members };
 }
 
-/** A member that has run before must not start from nothing as an initial one: it may have voted and acknowledged. */
+/**
+ * Throws if this member was removed or has run before. It may have voted and acknowledged entries, so it must not
+ * bootstrap again with an empty data directory.
+ */
 export function refuseIfBootstrapped(description: ClusterDescription, cluster: InitialCluster, dataDir: string): void {
   if (description.clusterId !== cluster.clusterId) return;
   const known = description.members.find(({ id }) => id === cluster.self.id);
@@ -140,8 +143,11 @@ export function refuseIfBootstrapped(description: ClusterDescription, cluster: I
 }
 
 /**
- * Who founds a cluster beside one that runs gets a data directory that the other's members refuse for ever. A cluster runs
- * once a member of it has published its name: before that, others may have been started with flags that are still wrong.
+ * Throws if a different cluster is already running at the `--initial-cluster` addresses. Bootstrapping would create a
+ * data directory that the members of that cluster reject permanently.
+ *
+ * A cluster counts as running once one of its members has published its name. Until then, the other members may just
+ * have been started with the wrong flags.
  */
 export function refuseIfOtherClusterRuns(description: ClusterDescription, { clusterId, self }: InitialCluster): void {
   if (description.clusterId === clusterId || description.members.every(({ name }) => name === "")) return;

@@ -12,7 +12,7 @@ import type { MemberOptions } from "./member-options.ts";
 import { startServer } from "./server.ts";
 
 const raft = known.get("raft") as EngineKind;
-/** Works as Raft does, and is another. */
+/** The engine "other" is Raft under a different name. */
 const engines = new Map(
   [raft, { ...raft, name: "other" }, known.get("paxos") as EngineKind].map((kind) => [kind.name, kind]),
 );
@@ -43,7 +43,7 @@ async function waitUntilSettled(member: RunningMember): Promise<void> {
   while (!member.replica.status().engine.settled) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
-test("a cluster keeps the engine it was founded with, and who joins learns it", async () => {
+test("a cluster keeps its engine across restarts, and a joining member adopts it", async () => {
   const [a, b] = [await freeUrl(), await freeUrl()];
   const firstMember = await start("a", a, { engine: "other" });
   assert.equal(firstMember.clusterId, initialClusterId([firstMember.memberId], "other"));
@@ -75,7 +75,7 @@ test("a cluster keeps the engine it was founded with, and who joins learns it", 
   await restarted.stop({ handOver: false });
 });
 
-test("a cluster keeps its flexible quorum, and who joins learns it", async () => {
+test("a cluster keeps its flexible quorum across restarts, and a joining member adopts it", async () => {
   const [d, e] = [await freeUrl(), await freeUrl()];
   const firstMember = await start("d", d, { engine: "paxos", phase2Quorum: 1 });
   assert.equal(firstMember.clusterId, initialClusterId([firstMember.memberId], "paxos/1"));
@@ -110,7 +110,7 @@ test("a cluster keeps its flexible quorum, and who joins learns it", async () =>
   await restarted.stop({ handOver: false });
 });
 
-test("a quorum that cannot be is refused by name", async () => {
+test("an invalid phase 2 quorum is rejected with an error that names the flag", async () => {
   const refusals: readonly (readonly [Partial<MemberOptions>, string])[] = [
     [{ phase2Quorum: 1 }, "--phase2-quorum is 1, but --engine is raft: only paxos supports a custom commit quorum"],
     [
@@ -127,14 +127,14 @@ test("a quorum that cannot be is refused by name", async () => {
   }
 });
 
-test("an engine that there is not is refused by name", async () => {
+test("an unknown engine is rejected with an error that lists the available engines", async () => {
   await assert.rejects(start("c", await freeUrl(), { engine: "viewstamped" }), {
     code: "CONFIG",
     message: 'unknown engine "viewstamped"; available engines: raft, other, paxos',
   });
 });
 
-test("initial members that were given different engines are of different clusters", () => {
+test("the cluster ID depends on the engine, but not on the order of the members", () => {
   const ids = [1n, 2n, 3n];
   assert.notEqual(initialClusterId(ids, "raft"), initialClusterId(ids, "other"));
   assert.notEqual(initialClusterId(ids, "paxos"), initialClusterId(ids, "paxos/2"));

@@ -1,8 +1,9 @@
 /**
- * What a cluster runs, for ever: a consensus protocol, and what all its members must agree on beside it.
+ * Selects a cluster's consensus engine and the engine settings that all members must share. Both are fixed at
+ * bootstrap.
  *
- * It is kept and told as one word (in the data directory's identity, in descriptions to joiners, in the cluster's id):
- * `raft`, `paxos`, or `paxos/2` for Multi-Paxos with a phase 2 quorum of two.
+ * The choice is encoded as one string: `raft`, `paxos`, or `paxos/2` for Multi-Paxos with a phase 2 quorum of two. The
+ * string is stored in the data directory's identity, sent to joining members and hashed into the cluster ID.
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -10,11 +11,11 @@ import type { EngineKind, Engines } from "../consensus/engines.ts";
 
 export interface EngineChoice {
   readonly kind: EngineKind;
-  /** As in `EngineOptions.flexibleQuorum`; null: a majority. */
+  /** See `EngineOptions.flexibleQuorum`. Null means a majority. */
   readonly phase2Quorum: number | null;
 }
 
-/** What a member was told of it; undefined: nothing. */
+/** The engine settings in a member's configuration. Undefined means that the setting was not specified. */
 export interface RequestedEngine {
   readonly engine?: string | undefined;
   readonly phase2Quorum?: number | undefined;
@@ -24,7 +25,7 @@ function configError(message: string): QuorateError {
   return new QuorateError("CONFIG", GrpcStatus.invalidArgument, message);
 }
 
-/** @throws QuorateError CONFIG: there is no such engine. */
+/** @throws QuorateError CONFIG if there is no engine with this name */
 function getEngine(engines: Engines, name: string): EngineKind {
   const engine = engines.get(name);
   if (engine !== undefined) return engine;
@@ -35,7 +36,7 @@ export function formatEngineChoice({ kind, phase2Quorum }: EngineChoice): string
   return phase2Quorum === null ? kind.name : `${kind.name}/${phase2Quorum}`;
 }
 
-/** @throws QuorateError CONFIG: this program does not know what the word means. */
+/** @throws QuorateError CONFIG if the string names an unknown engine */
 export function parseEngineChoice(engines: Engines, text: string): EngineChoice {
   const [, name = text, size] = /^([^/]*)\/([1-9]\d{0,3})$/.exec(text) ?? [];
   const kind = getEngine(engines, name);
@@ -43,10 +44,10 @@ export function parseEngineChoice(engines: Engines, text: string): EngineChoice 
 }
 
 /**
- * What a cluster is founded with.
- * @param fallback the engine where the wish names none.
- * @param voters how many members it begins with.
- * @throws QuorateError CONFIG: there is no such engine, or it does not work like that.
+ * Chooses the engine of a new cluster.
+ * @param fallback the engine to use if `requested` names none
+ * @param voters the number of initial members
+ * @throws QuorateError CONFIG if the engine is unknown or does not support the requested phase 2 quorum
  */
 export function chooseEngine(
   engines: Engines,
@@ -71,10 +72,10 @@ export function chooseEngine(
 }
 
 /**
- * @param wanted as the member was told.
- * @param found what there is.
- * @param where words that the name of `found` follows.
- * @throws QuorateError CONFIG: what a cluster runs never changes.
+ * Checks that the configured engine settings match those of the existing cluster, which can never change.
+ * @param actual the cluster's engine
+ * @param source the phrase that precedes the actual engine's name in the error message
+ * @throws QuorateError CONFIG if a specified setting differs
  */
 export function refuseOtherEngine(
   { engine, phase2Quorum }: RequestedEngine,

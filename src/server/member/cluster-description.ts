@@ -1,4 +1,7 @@
-/** What a member tells one that asks which cluster it belongs to and who is in it, as JSON with ids in decimal. */
+/**
+ * Encodes the cluster description that a member sends in response to a peer's query. The format is JSON, with IDs as
+ * decimal strings.
+ */
 import { type ClusterDescription, DEFAULT_ENGINE, type Responder } from "./bootstrap.ts";
 
 export function encodeDescription({ clusterId, engine, members, removed, responder }: ClusterDescription): Uint8Array {
@@ -22,7 +25,7 @@ function decodeResponder(value: unknown): Responder {
   };
 }
 
-/** Null if the bytes are no description. */
+/** Returns null if the bytes are not a valid description. */
 export function decodeDescription(bytes: Uint8Array): ClusterDescription | null {
   try {
     const value = JSON.parse(new TextDecoder().decode(bytes)) as Record<string, unknown>;
@@ -34,7 +37,7 @@ export function decodeDescription(bytes: Uint8Array): ClusterDescription | null 
       isLearner: member["isLearner"] === true,
     }));
     const removed = (value["removed"] as unknown[]).map((id) => BigInt(String(id)));
-    // Who does not say knows of one only.
+    // A member that omits the field supports only the default engine.
     const engine = typeof value["engine"] === "string" ? value["engine"] : DEFAULT_ENGINE;
     const responder = value["responder"] === undefined ? {} : { responder: decodeResponder(value["responder"]) };
     return { clusterId: BigInt(String(value["clusterId"])), engine, members, removed, ...responder };

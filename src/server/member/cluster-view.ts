@@ -1,6 +1,6 @@
 /**
- * What every request needs to know of the cluster, kept at hand: who leads, in which epoch, and whether this member is
- * a learner. Read from the replica when that changes, not for each request.
+ * Caches the cluster state that every request needs: the leader, the epoch, and whether this member is a learner. The
+ * cache is refreshed when the replica's status changes, instead of for each request.
  */
 import type { MemberId } from "../../environment.ts";
 import type { ResponseHeader } from "../../shared/wire/kv.ts";
@@ -23,7 +23,7 @@ export class ClusterView {
     this.#refresh();
   }
 
-  /** 0n: unknown. */
+  /** The leader's ID, or 0n if no leader is known. */
   get leader(): MemberId {
     return this.#leader;
   }
@@ -40,13 +40,13 @@ export class ClusterView {
     return this.#isLearner;
   }
 
-  /** The header of a reply that speaks of this revision. */
+  /** Returns the header of a response at the given revision. */
   header(revision: number): ResponseHeader {
     const { clusterId, memberId } = this.#replica;
     return { clusterId, memberId, revision, raftTerm: this.#epoch };
   }
 
-  /** The same for messages of the generated code; the current revision if none is given. */
+  /** Like `header`, but for the generated protobuf messages. The revision defaults to the current one. */
   wireHeader(revision: number = this.#replica.keyspace.revision): {
     clusterId: bigint;
     memberId: bigint;
@@ -57,7 +57,7 @@ export class ClusterView {
     return { clusterId, memberId, revision: BigInt(revision), raftTerm: BigInt(this.#epoch) };
   }
 
-  /** Calls `handle` after any of this may have changed. Returns the way to stop. */
+  /** Calls `handle` whenever the cached state may have changed. Returns a function that unsubscribes. */
   onChange(handle: () => void): () => void {
     this.#handlers.add(handle);
     return () => this.#handlers.delete(handle);

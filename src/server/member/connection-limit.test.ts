@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { createRejectionLogger, descriptorLimit, maxConnectionsPerPort } from "./connection-limit.ts";
 
-test("clients leave descriptors for the log and for the other members", () => {
+test("the connection limit reserves file descriptors for the log and for peers", () => {
   assert.equal(maxConnectionsPerPort(1, Number.POSITIVE_INFINITY), 10_000);
   assert.equal(maxConnectionsPerPort(1, 1_048_576), 10_000);
   assert.equal(maxConnectionsPerPort(1, 4096), 3072);
@@ -13,11 +13,11 @@ test("clients leave descriptors for the log and for the other members", () => {
   assert.equal(maxConnectionsPerPort(0, 4096), 3072);
 });
 
-test("the limit of this process is known, or none", () => {
+test("the process's descriptor limit is positive", () => {
   assert.ok(descriptorLimit() > 0);
 });
 
-test("that clients are turned away is said with the first one, then once a minute", () => {
+test("rejected clients are logged on the first rejection, then once a minute", () => {
   let now = 0;
   const warnings: unknown[] = [];
   const silent = (): void => undefined;

@@ -1,25 +1,28 @@
-/** How many clients a port may take, so that the member itself never runs out of file descriptors. */
+/** Limits the client connections per port, so that the member never runs out of file descriptors. */
 import { readFileSync } from "node:fs";
 import type { Environment } from "../../environment.ts";
 import { onceAMinute } from "../../shared/node/throttle.ts";
 
-/** Of one port, however many descriptors there are. */
+/** Upper bound per port, regardless of the file descriptor limit. */
 const MAX_CONNECTIONS = 10_000;
 const MIN_CONNECTIONS = 16;
 /**
- * Descriptors that clients never get, or a quarter of all, if that is more: a log that cannot open its next file ends the
- * member, and one whose links broke could not make new ones.
+ * The number of descriptors reserved for the member itself. A quarter of the limit is reserved if that is more. Without
+ * free descriptors, the member would fail when it opens the next log segment, and could not reconnect to its peers.
  */
 const RESERVED_DESCRIPTORS = 128;
 
-/** @param descriptors that the process may have open at once; Infinity: not known */
+/** @param descriptors the process's limit on open files, or Infinity if it is unknown */
 export function maxConnectionsPerPort(ports: number, descriptors: number): number {
   const free = descriptors - Math.max(RESERVED_DESCRIPTORS, descriptors / 4);
   const perPort = Number.isFinite(descriptors) ? Math.floor(free / Math.max(1, ports)) : MAX_CONNECTIONS;
   return Math.min(MAX_CONNECTIONS, Math.max(MIN_CONNECTIONS, perPort));
 }
 
-/** Says in the log that clients are turned away: with the first one, then once a minute at most. */
+/**
+ * Returns a function to call for each rejected client. It logs a warning for the first one, and then at most once a
+ * minute.
+ */
 export function createRejectionLogger(
   { clock, logger }: Pick<Environment, "clock" | "logger">,
   connections: number,
@@ -31,7 +34,10 @@ export function createRejectionLogger(
   });
 }
 
-/** What `ulimit -n` says of this process (Node raises it as far as it may); Infinity where the system does not tell. */
+/**
+ * Returns this process's limit on open files (`ulimit -n`), or Infinity if the system does not report it. Node raises
+ * the soft limit to the hard limit at startup.
+ */
 export function descriptorLimit(): number {
   try {
     const [, limit] = /^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "latin1")) ?? [];

@@ -2,7 +2,7 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 import { diskFull } from "../persistence/errors.ts";
 
-/** Long enough for the member to delete the files that it keeps only for speed. */
+/** Long enough for the member to free space by deleting the files that it keeps only as an optimization. */
 const GRACE_MS = 5_000;
 const POLL_MS = 250;
 

@@ -43,7 +43,7 @@ async function plan(
   const group = storage.group(GROUP);
   const { state, snapshot, entries } = group.recovered;
   const last = entries.at(-1) ?? snapshot;
-  // An interrupted bootstrap, which the normal start completes.
+  // The bootstrap was interrupted. The normal startup completes it.
   if (last === null && options.initialClusterState === "new") return null;
 
   const { keyspace, skipped } = await replayLog(clock, group, group.recovered);

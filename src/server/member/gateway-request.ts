@@ -5,19 +5,19 @@ import type { HttpExchange } from "../../shared/grpc/http-exchange.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import { JsonSplitter } from "./json-splitter.ts";
 
-/** The first message must be complete by then. */
+/** Timeout for receiving the complete first message. */
 const FIRST_MESSAGE_MS = 10_000;
 
 export interface GatewayRequestOptions {
   readonly clock: Clock;
   readonly fairly: FairQueue;
-  /** The limit for one message in JSON. */
+  /** The size limit of one JSON message. */
   readonly maxBytes: number;
   readonly isSequence: boolean;
   /** An empty body counts as one empty message. */
   readonly onMessage: (json: string) => void;
   readonly onEnd: () => void;
-  /** Also receives what the other handlers throw. No handler is called after it. */
+  /** Called on failure, including when another handler throws. No handler is called afterwards. */
   readonly onError: (error: unknown) => void;
 }
 

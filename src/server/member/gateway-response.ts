@@ -5,9 +5,9 @@ import type { HttpExchange } from "../../shared/grpc/http-exchange.ts";
 /** One JSON document: a unary response, or one line of a stream. */
 export interface JsonDocument {
   readonly parts: Iterator<string>;
-  /** The memory that `parts` holds until it is exhausted. */
+  /** The bytes of memory that `parts` retains until it is exhausted. */
   readonly heldBytes: number;
-  /** Write it in one piece, instead of slice by slice. */
+  /** If true, the document is written in one piece instead of slice by slice. */
   readonly isOneChunk?: boolean;
 }
 
@@ -56,7 +56,7 @@ export class GatewayResponse {
     if (!this.isEnded) this.#enqueue(200, document);
   }
 
-  /** `status` applies only if nothing was written before. */
+  /** Ends the response with a last document. `status` applies only if nothing was written before. */
   end(status: number, last: JsonDocument | string): void {
     if (this.isEnded) return;
     this.#isEnded = true;

@@ -22,7 +22,7 @@ async function post(
 
 const put = JSON.stringify({ key: "YQ==", value: "MQ==" });
 
-test("a page in a browser cannot write", async () => {
+test("a write with a browser's Origin header is rejected by default", async () => {
   await withServer(async (harness) => {
     const refused = await post(harness, "/v3/kv/put", put, { Origin: "http://evil.example" });
     assert.equal(refused.status, 403);
@@ -31,7 +31,7 @@ test("a page in a browser cannot write", async () => {
   });
 });
 
-test("what cannot be read is refused with its reason, what is too large with etcd's words", async () => {
+test("a malformed request is rejected with the reason, and an oversized one with etcd's error message", async () => {
   await withServer(
     async (harness) => {
       const malformed = await post(harness, "/v3/kv/put", "{nothing");
@@ -56,7 +56,7 @@ test("the auth and maintenance routes are served", async () => {
   });
 });
 
-test("a port for looking takes no calls", async () => {
+test("a metrics port does not serve gateway calls", async () => {
   await withServer(async ({ replica, environment }) => {
     const url = "http://127.0.0.1:0";
     const server = await startServer({ replica, environment, clientListenUrls: [url], metricsListenUrls: [url] });
@@ -67,7 +67,7 @@ test("a port for looking takes no calls", async () => {
   });
 });
 
-test("answers that take long are made in turn, so that others are heard in between", async () => {
+test("slow range requests are spread over event-loop iterations, so that they do not block other clients", async () => {
   await withServer(async (harness) => {
     const { replica, clock } = harness;
     const { promise: allReceived, resolve } = Promise.withResolvers<void>();
@@ -92,7 +92,7 @@ test("answers that take long are made in turn, so that others are heard in betwe
   });
 });
 
-test("requests that were sent one behind the other all end with their connection", async () => {
+test("all pipelined requests are cancelled when their connection closes", async () => {
   await withServer(async ({ replica, address }) => {
     const request = (path: string, body: string): string =>
       `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`;

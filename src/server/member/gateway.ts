@@ -1,7 +1,7 @@
 /**
- * etcd's JSON gateway: the API's calls as `POST /v3/…`, for clients that know HTTP and JSON alone.
+ * etcd's JSON gateway. It serves the API as `POST /v3/…`, for clients that support only HTTP and JSON.
  *
- *     curl 127.0.0.1:2379/v3/kv/range -d '{"key":"Zm9v"}'          bytes are base64, 64-bit numbers are text
+ *     curl 127.0.0.1:2379/v3/kv/range -d '{"key":"Zm9v"}'          bytes are base64, 64-bit integers are strings
  *
  * It invokes the same methods as gRPC, with their interceptor, limits and errors. A streaming response has one message
  * per line, and a streaming request is a sequence of JSON objects.
@@ -45,7 +45,7 @@ const listRoutes = (): [string, DescMethod][] => [
   ["/v3/maintenance/alarm", Maintenance.method.alarm],
   ["/v3/maintenance/status", Maintenance.method.status],
   ["/v3/maintenance/defragment", Maintenance.method.defragment],
-  // From etcd 3.5 on it is `Hash`, whose answer is a part of this one.
+  // Since 3.5, etcd maps this path to `Hash`, whose response is a subset of the `HashKV` response.
   ["/v3/maintenance/hash", Maintenance.method.hashKV],
   ["/v3/maintenance/hashkv", Maintenance.method.hashKV],
   ["/v3/maintenance/snapshot", Maintenance.method.snapshot],

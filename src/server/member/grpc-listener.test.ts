@@ -26,7 +26,7 @@ interface CallFailure {
   readonly details: string;
 }
 
-/** A door on a port of its own, and a client of another make. */
+/** A listener on its own port, and a client from an independent gRPC implementation. */
 class Fixture {
   readonly listener: GrpcListener;
   readonly client: Client;
@@ -95,7 +95,7 @@ function patternBytes(length: number): Uint8Array {
   return Uint8Array.from({ length }, (_, n) => n % 251);
 }
 
-test("messages of any size come and go whole", async () => {
+test("messages of every size up to the limit are echoed intact", async () => {
   await withListener([echo], async (fixture) => {
     for (const length of [0, 1, 100, 16_379, 16_380, 70_000, 1_000_000, MAX_RECEIVE]) {
       const request = patternBytes(length);
@@ -136,7 +136,7 @@ test("errors keep their code and text", async () => {
   });
 });
 
-test("a call is over once: when it was answered, given up, out of time, or its connection is gone", async () => {
+test("onCancel fires once per call: on a response, a deadline, a cancellation or a lost connection", async () => {
   const calls: Call[] = [];
   const ended: string[] = [];
   let arrived = Promise.withResolvers<void>();
@@ -189,7 +189,7 @@ test("a call is over once: when it was answered, given up, out of time, or its c
   });
 });
 
-test("a stream of answers waits for its reader, loses nothing, and ends when all is out", async () => {
+test("a response stream applies backpressure, delivers every message and then ends", async () => {
   const message = patternBytes(50_000);
   let maxBurst = 0;
   const method: Method = {
@@ -223,7 +223,7 @@ test("a stream of answers waits for its reader, loses nothing, and ends when all
   });
 });
 
-test("messages come in order each way; what was sent before the end comes before it", async () => {
+test("a bidirectional stream preserves message order, and delivers all messages before the final status", async () => {
   const method: Method = {
     kind: "bidi",
     path: "/t.T/Bidi",
@@ -251,7 +251,7 @@ test("messages come in order each way; what was sent before the end comes before
   });
 });
 
-test("a door that closes lets calls finish", async () => {
+test("closing the listener lets in-flight calls finish", async () => {
   let finish: () => void = () => undefined;
   const arrived = Promise.withResolvers<void>();
   const method: Method = {
@@ -273,7 +273,7 @@ test("a door that closes lets calls finish", async () => {
   });
 });
 
-test("a client that asks and never reads is refused more than it has room for; one that reads may have all", async () => {
+test("calls are refused once a client's unread responses reach the limit, but not if the client reads them", async () => {
   const large: Method = {
     kind: "unary",
     path: "/t.T/Large",

@@ -1,8 +1,9 @@
 /**
- * The front door: where calls of clients come in and their answers go out, as raw messages.
+ * The gRPC listener. It receives client calls and sends their responses as raw messages.
  *
- * A door knows HTTP/2 and gRPC framing, and nothing of etcd; services know their messages, and nothing of sockets. A
- * door serves a table of methods. This one is `shared/grpc/` on the sockets of the shared port.
+ * The listener handles HTTP/2 and gRPC framing and is independent of etcd's API, while the services handle messages and
+ * never see sockets. It serves a table of methods by running the server in `shared/grpc/` on the sockets of the shared
+ * port.
  */
 import type { Socket } from "node:net";
 import type { Clock } from "../../environment.ts";
@@ -20,13 +21,18 @@ export interface GrpcListenerOptions {
   readonly methods: readonly Method[];
   /** Serves the HTTP/2 requests that are not gRPC calls. */
   readonly http?: HttpHandler | undefined;
-  /** The largest message taken from a client. */
+  /** The maximum size of a message from a client. */
   readonly maxReceiveBytes: number;
-  /** Calls open at once on one connection; more are refused or wait, as the client likes. */
+  /**
+   * The maximum number of concurrent calls per connection. Further calls are refused, unless the client queues them.
+   */
   readonly maxConcurrentCalls: number;
-  /** Bytes of answers that may wait on one connection for its client; above it calls are refused. */
+  /** The maximum bytes of responses that a connection buffers for its client. Above this limit, calls are refused. */
   readonly maxUnreadBytes: number;
-  /** A connection on which nothing comes for this long is pinged, and closed if no answer comes in time. */
+  /**
+   * A connection that receives nothing for this long is pinged. It is closed if the ping is not acknowledged within
+   * `keepaliveTimeoutMs`.
+   */
   readonly keepaliveIntervalMs: number;
   readonly keepaliveTimeoutMs: number;
   /** A client that pings an idle connection more often is disconnected. Default: 5 s. */
@@ -34,9 +40,9 @@ export interface GrpcListenerOptions {
 }
 
 export interface GrpcListener {
-  /** Takes a connection whose client speaks HTTP/2. Nothing of it has been read, or it was put back. */
+  /** Takes over an HTTP/2 connection. Any bytes already read from the socket must have been put back. */
   accept(socket: Socket): void;
-  /** Tells clients to go, lets calls finish for up to `drainMs`, then cuts what is left. */
+  /** Sends GOAWAY to clients, lets calls finish for up to `drainMs`, then closes the remaining connections. */
   close(drainMs: number): Promise<void>;
 }
 

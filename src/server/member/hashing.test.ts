@@ -5,7 +5,7 @@ import { Keyspace, type KeyspaceImage } from "../state-machine/keyspace.ts";
 import type { Call } from "./grpc-listener.ts";
 import { Hashing } from "./hashing.ts";
 
-/** Counts who reads it. */
+/** A keyspace that counts how often it is frozen, and asserts that only one frozen view exists at a time. */
 class CountingKeyspace extends Keyspace {
   freezeCount = 0;
   inFlight = 0;
@@ -48,7 +48,7 @@ function largeKeyspace(): CountingKeyspace {
   return keyspace;
 }
 
-test("however many ask for a hash, all is read once at a time, and who waits for the same shares it", async () => {
+test("hashes are computed one at a time, and concurrent requests for the same revision share the result", async () => {
   const keyspace = largeKeyspace();
   const hashing = new Hashing({ keyspace }, { soon: setImmediate });
   const requests = [0, 4, 0, 4, 0].map((revision) => hashing.hashAt(revision, fakeCall()));
@@ -60,7 +60,7 @@ test("however many ask for a hash, all is read once at a time, and who waits for
   assert.deepEqual(await hashing.hashAt(0, fakeCall()), newest);
 });
 
-test("a hash that nobody waits for any more is not made", async () => {
+test("a hash is abandoned when all calls that wait for it are cancelled", async () => {
   const keyspace = largeKeyspace();
   const slices: (() => void)[] = [];
   const hashing = new Hashing({ keyspace }, { soon: (run) => slices.push(run) });

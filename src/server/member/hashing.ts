@@ -1,6 +1,6 @@
 /**
- * Hashes of all that a member has, for those who compare members by them. Each takes a while and holds the history that it
- * reads, so there is one at a time, whoever asks; and who asks for a revision that is not begun yet shares its hash.
+ * Computes keyspace hashes, which clients use to compare members. Hashing is slow and pins the history that it reads,
+ * so only one hash is computed at a time. Requests for the same revision share a computation that has not started yet.
  */
 import type { Clock } from "../../environment.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -8,11 +8,14 @@ import type { Replica } from "../replica/interface.ts";
 import type { KeyspaceHash } from "../state-machine/keyspace.ts";
 import type { Call } from "./grpc-listener.ts";
 
-/** What etcd reports for an empty store. The CRC of no records is 0, which protobuf and JSON responses would omit. */
+/**
+ * The hash that etcd reports for an empty store. The CRC of no records is 0, which protobuf and JSON responses would
+ * omit.
+ */
 const EMPTY_HASH = 1_084_519_789;
 
 interface PendingHash {
-  /** Who wants to know. When all have gone, nobody needs it. */
+  /** The calls that wait for this hash. The computation is abandoned when all of them are cancelled. */
   readonly calls: Call[];
   readonly hash: Promise<KeyspaceHash>;
 }
@@ -20,7 +23,7 @@ interface PendingHash {
 export class Hashing {
   readonly #replica: Pick<Replica, "keyspace">;
   readonly #clock: Pick<Clock, "soon">;
-  /** Not begun, by revision. */
+  /** The computations that have not started yet, by revision. */
   readonly #pending = new Map<number, PendingHash>();
   #last: Promise<unknown> = Promise.resolve();
 
@@ -29,7 +32,7 @@ export class Hashing {
     this.#clock = clock;
   }
 
-  /** Of what can be read at a revision; 0: at the newest one. */
+  /** Returns the hash of the keyspace at `revision`. 0 means the latest revision. */
   hashAt(revision: number, call: Call): Promise<KeyspaceHash> {
     const pending = this.#pending.get(revision);
     if (pending !== undefined) {
@@ -54,7 +57,7 @@ export class Hashing {
       while (calls.some(({ cancelled }) => !cancelled)) {
         const slice = slices.next();
         if (slice.done === true) return { ...slice.value, hash: slice.value.hash || EMPTY_HASH };
-        // Leaves the event loop free in between.
+        // Yield to the event loop between slices.
         await new Promise<void>((resolve) => this.#clock.soon(resolve));
       }
       throw etcdErrors.requestCanceled();

@@ -1,6 +1,4 @@
-/**
- * Is this member alive, and can it serve? The checks behind `/health`, `/livez` and `/readyz`, as etcd has them.
- */
+/** The liveness and readiness checks behind `/health`, `/livez` and `/readyz`. They follow etcd's. */
 
 import { isError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -17,7 +15,7 @@ export interface HealthContext {
   readonly checked?: CheckObserver;
 }
 
-/** What is wrong; null: nothing. */
+/** The reason why a check failed, or null if it passed. */
 export type FailureReason = string | null;
 
 export interface Check {
@@ -25,7 +23,10 @@ export interface Check {
   readonly run: () => Promise<FailureReason>;
 }
 
-/** `/health`: alarms, then a leader, then a read. `exclude` names alarms that do not count. */
+/**
+ * Runs the `/health` check: alarms first, then the presence of a leader, then a read. `exclude` lists the alarms to
+ * ignore.
+ */
 export async function checkHealth(
   context: HealthContext,
   options: { serializable: boolean; exclude: ReadonlySet<string> },
@@ -39,12 +40,12 @@ export async function checkHealth(
   return reason === null ? null : `RANGE ERROR:${reason}`;
 }
 
-/** Whether the process should be left running. */
+/** Returns the `/livez` checks, which indicate whether the process should be left running. */
 export function liveChecks(context: HealthContext): Check[] {
   return withObserver(context, "livez", [serializableCheck(context)]);
 }
 
-/** Whether clients should be sent here. */
+/** Returns the `/readyz` checks, which indicate whether clients should be routed to this member. */
 export function readyChecks(context: HealthContext): Check[] {
   return withObserver(context, "readyz", [
     {
@@ -112,7 +113,7 @@ function serializableRead({ replica }: HealthContext): FailureReason {
   }
 }
 
-/** A client's read waits for the next leader. A probe fails as soon as there is none. */
+/** Unlike a client's read, which waits for the next leader, this probe fails as soon as there is no leader. */
 function linearizableRead({ replica, view }: HealthContext): Promise<FailureReason> {
   if (!view.hasLeader) return Promise.resolve(etcdErrors.noLeader().message);
   const { promise, resolve } = Promise.withResolvers<FailureReason>();

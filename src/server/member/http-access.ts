@@ -13,7 +13,10 @@ export class HttpAccess {
     this.#hosts = setOf(hostWhitelist.map(withoutBrackets));
   }
 
-  /** The request's host name if it is not allowed, else null. With TLS, the certificate already prevents DNS rebinding. */
+  /**
+   * Returns the request's host name if it is not allowed, and null otherwise. With TLS, the certificate already
+   * prevents DNS rebinding.
+   */
   refusedHost(exchange: HttpExchange): string | null {
     if (this.#hosts.size === 0 || this.#hosts.has("*") || exchange.peer.isEncrypted === true) return null;
     const host = withoutBrackets((exchange.header("host") ?? "").replace(/:\d*$/, ""));

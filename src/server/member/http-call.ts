@@ -24,7 +24,7 @@ export interface HttpCallContext {
   readonly maxUnreadBytes: number;
 }
 
-/** JSON bytes allowed per protobuf byte: base64 takes 1.33, and field names some more. */
+/** JSON bytes allowed per protobuf byte. Base64 expands data by a factor of 1.33, and field names add more. */
 const JSON_EXPANSION = 1.5;
 /** A stream's messages up to this size are one HTTP/1 chunk each, for clients that parse chunks instead of lines. */
 const ONE_CHUNK_BYTES = 4 * 1024 * 1024;
@@ -159,7 +159,7 @@ export class HttpCall implements BidiCall {
   #respond(error: QuorateError | null, bytes: Uint8Array): void {
     if (error !== null) return this.end(error);
     const document = this.#kvDocument ?? { parts: jsonParts(this.#schema.output, bytes), heldBytes: bytes.length };
-    // The connection's further large reads wait while too much is unread.
+    // Further large reads on this connection wait while the client has too many unread bytes.
     this.#flow.addUnreadBytes(document.heldBytes);
     this.#exchange.onClose(() => this.#flow.releaseUnreadBytes(document.heldBytes));
     this.#response.end(200, document);

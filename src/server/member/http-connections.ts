@@ -1,21 +1,23 @@
 /**
- * Connections on which clients speak HTTP/1, and what is under way on each.
+ * Tracks HTTP/1 connections and the requests in flight on each.
  *
- * Most of Node's own time limits work only on a server that listens itself. So each connection has a deadline of ours: by
- * it, its next request must be here, however slowly it comes. And of requests that were sent one behind the other, Node tells
- * only the one whose turn it is that the connection is gone; here all of them hear it.
+ * Most of Node's timeouts work only on a server that does its own listening. Each connection therefore has a deadline
+ * here, by which its next request must have arrived, even if bytes keep trickling in.
+ *
+ * When a connection closes, Node notifies only the pipelined request that it is currently responding to. This class
+ * notifies the others.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 
-/** A new connection must have sent its first request by then. */
+/** Timeout for the first request on a new connection. */
 const FIRST_REQUEST_MS = 10_000;
 /**
- * And the next one this long after an answer: longer than proxies and clients keep a connection that is idle, for a request
- * that leaves while we close is lost, and a write is not sent again.
+ * Timeout for the next request after a response. It is longer than proxies and clients keep an idle connection, because
+ * a request that is sent while the member closes the connection is lost, and clients do not retry writes.
  */
 const NEXT_REQUEST_MS = 120_000;
-/** Requests that wait for each other on one connection; with more it is closed. */
+/** The maximum number of pipelined requests per connection. A connection that exceeds it is closed. */
 const MAX_REQUESTS = 100;
 
 interface Connection {
@@ -25,7 +27,7 @@ interface Connection {
 
 export class HttpConnections {
   readonly #open = new Map<Socket, Connection>();
-  /** Called whenever a connection is gone, while all are being closed. */
+  /** Set by `close`, and then called each time a connection closes. Null until then. */
   #onConnectionClosed: (() => void) | null = null;
 
   add(socket: Socket): void {
@@ -44,7 +46,7 @@ export class HttpConnections {
     });
   }
 
-  /** A request has come, and will be answered. */
+  /** Registers a request, and suspends the connection's deadline until all of its responses have ended. */
   begin({ socket }: IncomingMessage, response: ServerResponse): void {
     const connection = this.#open.get(socket);
     if (connection === undefined) return;
@@ -60,7 +62,7 @@ export class HttpConnections {
     if (inFlight.size > MAX_REQUESTS) socket.destroy();
   }
 
-  /** Lets requests that are under way be answered for up to `drainMs`, then cuts what is left. */
+  /** Lets in-flight requests finish for up to `drainMs`, then destroys the remaining connections. */
   async close(drainMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#onConnectionClosed = () => {

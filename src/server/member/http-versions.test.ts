@@ -1,4 +1,4 @@
-/** The same routes over HTTP/1.1 and HTTP/2, with Node's clients. */
+/** Tests the same routes over HTTP/1.1 and HTTP/2, with Node's clients. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type IncomingHttpHeaders, request } from "node:http";
@@ -66,7 +66,7 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
   };
 
   describe(version, () => {
-    test("routes and errors", () =>
+    test("each route returns the expected status and body, including errors", () =>
       withServer(
         async (harness) => {
           const oversized = { key: "A".repeat(1 << 20) };
@@ -93,7 +93,7 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
         { maxRequestBytes: 1_000 },
       ));
 
-    test("a watch takes requests while it streams, and ends when the client leaves", () =>
+    test("a watch accepts requests while it streams, and ends when the client disconnects", () =>
       withServer(async (harness) => {
         const before = harness.replica.watches.size;
         const { input, reply } = open(harness, "POST /v3/watch");
@@ -193,7 +193,7 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
   });
 }
 
-test("gRPC and plain requests share a connection, on which an incomplete request times out alone", () =>
+test("gRPC and plain requests share a connection, and an incomplete request times out without affecting the others", () =>
   withServer(async (harness) => {
     const value = "v".repeat(200_000);
     put(harness, "k", value);

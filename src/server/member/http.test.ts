@@ -18,7 +18,7 @@ async function get({ address }: Harness, path: string, method = "GET"): Promise<
   return { status: response.status, body: await response.text() };
 }
 
-test("health: alarms, leader, reads; some can be left out", async () => {
+test("/health fails on an alarm, a missing leader or a failed read, and query parameters skip checks", async () => {
   await withServer(async (harness) => {
     const { replica } = harness;
     const healthy = { status: 200, body: '{"health":"true","reason":""}' };
@@ -47,7 +47,7 @@ test("health: alarms, leader, reads; some can be left out", async () => {
   });
 });
 
-test("livez asks only this member, readyz a quorum; each check by name, verbose, or left out", async () => {
+test("/livez is local and /readyz needs a quorum; checks can be listed, excluded or run by name", async () => {
   await withServer(async (harness) => {
     const { replica } = harness;
     assert.deepEqual(await get(harness, "/livez"), { status: 200, body: "ok\n" });
@@ -68,7 +68,7 @@ test("livez asks only this member, readyz a quorum; each check by name, verbose,
   });
 });
 
-test("version, and what is not there", async () => {
+test("/version reports the etcd and Quorate versions, and an unknown path returns 404", async () => {
   await withServer(async (harness) => {
     const version = JSON.parse((await get(harness, "/version")).body) as Record<string, string>;
     assert.match(version["etcdserver"] ?? "", /^3\.7\.\d+$/);
@@ -78,7 +78,7 @@ test("version, and what is not there", async () => {
   });
 });
 
-test("metrics have etcd's names, and count what happens", async () => {
+test("/metrics uses etcd's names and reflects requests, fsyncs and leader changes", async () => {
   await withServer(async (harness) => {
     const { client, replica } = harness;
     const key = new TextEncoder().encode("k");
@@ -107,7 +107,7 @@ test("metrics have etcd's names, and count what happens", async () => {
     ]) {
       assert.ok(lines.includes(line), `no line: ${line}`);
     }
-    // Every sample belongs to a family that was announced with its type.
+    // Every sample belongs to a family that has a TYPE line.
     const families = new Set(lines.filter((line) => line.startsWith("# TYPE ")).map((line) => line.split(" ")[2]));
     for (const line of lines) {
       if (line === "" || line.startsWith("#")) continue;
@@ -118,7 +118,7 @@ test("metrics have etcd's names, and count what happens", async () => {
   });
 });
 
-test("one port speaks both, however the first bytes are cut; nonsense is answered and closed", async () => {
+test("one port serves HTTP/1 and HTTP/2 even if the first bytes are split, and closes a connection that sends garbage", async () => {
   await withServer(async ({ address }) => {
     const socket = connect(address.port, address.host);
     await once(socket, "connect");
@@ -148,7 +148,7 @@ test("one port speaks both, however the first bytes are cut; nonsense is answere
   });
 });
 
-test("a wrong URL or a port in use is one clear error", async () => {
+test("an invalid URL or a port in use fails with a descriptive error", async () => {
   await withServer(async ({ replica, environment, address }) => {
     const start = (url: string): Promise<unknown> => startServer({ replica, environment, clientListenUrls: [url] });
     await assert.rejects(start(`http://127.0.0.1:${address.port}`), {
@@ -166,7 +166,7 @@ test("a wrong URL or a port in use is one clear error", async () => {
   });
 });
 
-test("a connection whose request does not come in time is closed, also one that trickles or idles, or that asks for too much", async (t) => {
+test("a connection is closed if its request is incomplete for too long, if it stays idle, or if it pipelines too many requests", async (t) => {
   const pairs = createServer();
   pairs.listen(0, "127.0.0.1");
   await once(pairs, "listening");
@@ -204,7 +204,7 @@ test("a connection whose request does not come in time is closed, also one that 
   greedy.client.write("GET /health HTTP/1.1\r\nHost: x\r\n\r\n".repeat(101));
   greedy.client.resume();
   await Promise.all([once(idle.client, "data"), once(busy.client, "data"), once(greedy.client, "close")]);
-  // The answer's end is noted in a turn of its own.
+  // The end of a response is reported in a later event-loop iteration.
   for (let iteration = 0; iteration < 10; iteration++) await new Promise((resolve) => setImmediate(resolve));
   t.mock.timers.tick(9_999);
   assert.equal(slow.server.destroyed, false);
@@ -223,7 +223,7 @@ test("a connection whose request does not come in time is closed, also one that 
   pairs.close();
 });
 
-test("a port for metrics serves HTTP and no gRPC", async () => {
+test("a metrics port serves HTTP but not gRPC", async () => {
   await withServer(async ({ replica, environment }) => {
     const url = "http://127.0.0.1:0";
     const server = await startServer({ replica, environment, clientListenUrls: [url], metricsListenUrls: [url] });

@@ -14,7 +14,7 @@ import type { Counter } from "./metrics.ts";
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION, QUORATE_VERSION } from "./version.ts";
 
 export interface HttpOptions extends HealthContext {
-  /** The page of `/metrics`. */
+  /** Renders the body of `/metrics`. */
   readonly metricsText: () => string;
   readonly healthSucceeded: Counter;
   readonly healthFailed: Counter;
@@ -31,13 +31,13 @@ export interface ClientRoutes {
 const JSON_TYPE = "application/json";
 const TEXT_TYPE = "text/plain; charset=utf-8";
 
-/** Answers connections that were accepted elsewhere. */
+/** Serves HTTP on connections that were accepted elsewhere. */
 export interface HttpListener {
   /** Serves one request, such as a stream of an HTTP/2 connection. */
   readonly serve: HttpHandler;
-  /** Takes a connection whose client speaks HTTP/1. Nothing of it has been read, or it was put back. */
+  /** Takes over an HTTP/1 connection. Any bytes already read from the socket must have been put back. */
   accept(socket: Socket): void;
-  /** Lets requests that are under way be answered for up to `drainMs`, then cuts what is left. */
+  /** Lets in-flight requests finish for up to `drainMs`, then destroys the remaining connections. */
   close(drainMs: number): Promise<void>;
 }
 

@@ -27,7 +27,7 @@ export class Http1Exchange implements HttpExchange {
     request.resume();
     response.once("close", () => {
       this.#isClosed = true;
-      // The next request follows the rest of this body.
+      // Discard the rest of the body, so that the next request on the connection can be parsed.
       request.removeAllListeners("data").resume();
       for (const handle of this.#onClose.splice(0)) handle();
     });
@@ -54,7 +54,7 @@ export class Http1Exchange implements HttpExchange {
     this.#request.resume();
   }
 
-  /** `HttpConnections` limits the number of requests instead. */
+  /** Always succeeds, because `HttpConnections` limits the number of requests instead of their bytes. */
   retain(): boolean {
     return true;
   }

@@ -1,6 +1,7 @@
 /**
- * Finds out which member of which cluster a data directory belongs to; a new directory is founded: as an initial member
- * with the cluster's first entry on disk, or as one that was added to a running cluster, with nothing.
+ * Determines the member and cluster that a data directory belongs to. A new directory gets its identity in one of two
+ * ways: as an initial member, whose log starts with the cluster's genesis entry, or as a member that joins a running
+ * cluster with an empty log.
  */
 
 import type { Environment } from "../../environment.ts";
@@ -35,15 +36,18 @@ export interface IdentifyOptions {
 }
 
 export interface Identity {
-  /** Null: as the data directory says. */
+  /** The identity to open the storage with. Null means that the storage reads it from the data directory. */
   readonly storage: StorageIdentity | null;
-  /** Members to link to before the log says who they are. Of a directory that was used before, the log says it. */
+  /** The peers to connect to until the log provides the membership. Empty if the directory was used before. */
   readonly knownPeers: readonly { readonly id: bigint; readonly peerUrls: readonly string[] }[];
-  /** What an initial member's log begins with; null for one that joins, or whose directory belongs to nobody now. */
+  /**
+   * The start of an initial member's log. Null if the member joins a cluster, or if the directory's identity is damaged
+   * or does not match the flags.
+   */
   readonly genesis: Genesis | null;
 }
 
-/** A member that was added may be started before the others answer. */
+/** Joining is retried, because an added member may start before the other members are reachable. */
 const JOIN_ATTEMPTS = 15;
 const JOIN_RETRY_MS = 1_000;
 
@@ -58,7 +62,7 @@ export async function identify(
       ? await bootstrap(options, engines, environment)
       : await join(options, engines, environment);
   }
-  // A damaged one has a second copy, which the storage knows to find.
+  // The storage recovers a damaged identity file from its second copy.
   if (stored === "damaged") return { storage: null, knownPeers: [], genesis: null };
   return {
     storage: stored,
@@ -80,7 +84,10 @@ async function bootstrap(options: IdentifyOptions, engines: Engines, environment
   return { storage, knownPeers, genesis: genesisOf(choice.kind, cluster) };
 }
 
-/** The founding of a directory may have been cut short between its identity and its first entry. */
+/**
+ * Returns the genesis entry if the flags match the stored identity, and null otherwise. It is needed if a bootstrap was
+ * interrupted after writing the identity and before writing the first entry.
+ */
 function genesisIfFlagsMatch(options: IdentifyOptions, engines: Engines, stored: StorageIdentity): Genesis | null {
   if (options.initialClusterState !== "new") return null;
   try {
@@ -89,7 +96,7 @@ function genesisIfFlagsMatch(options: IdentifyOptions, engines: Engines, stored:
     const same = cluster.clusterId === stored.clusterId && cluster.self.id === stored.memberId;
     return same ? genesisOf(kind, cluster) : null;
   } catch {
-    // Flags that no longer fit a cluster that was founded long ago do not matter.
+    // The bootstrap flags may have become invalid since the cluster was created. They are ignored in that case.
     return null;
   }
 }

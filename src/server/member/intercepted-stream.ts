@@ -8,7 +8,7 @@ import type { BidiCall, Call, StreamCall } from "./grpc-listener.ts";
 import { errorFor } from "./messages.ts";
 import type { CallMeter } from "./metric-families/calls.ts";
 
-/** A stream that reports its end, once. */
+/** Wraps a streaming call to meter its messages and to report its end exactly once. */
 export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
   queue: LinkedQueue<InterceptedStream> | null = null;
   previous: InterceptedStream | null = null;
@@ -55,7 +55,10 @@ export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
     return this.#call.metadata(name);
   }
 
-  /** Also when it was ended from here: a client that reads nothing would keep the door from noticing. */
+  /**
+   * The handler also runs when the server ends the stream. The gRPC server cannot be relied on for that, because it
+   * does not finish a stream whose client has stopped reading.
+   */
   onCancel(handle: () => void): void {
     if (this.#ended === null) handle();
     else this.#cancelHandlers.push(handle);

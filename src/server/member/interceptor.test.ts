@@ -22,7 +22,7 @@ test("a learner serves serializable ranges and its status, and nothing else", as
   });
 });
 
-test("who needs a leader is refused at once without one, and its streams end after three election timeouts", async () => {
+test("without a leader, calls with hasleader are refused immediately and such streams end after three election timeouts", async () => {
   await withServer(
     async ({ client, replica, clock }) => {
       const noLeader = { code: 14, details: "etcdserver: no leader" };
@@ -56,7 +56,7 @@ test("who needs a leader is refused at once without one, and its streams end aft
   );
 });
 
-test("when the server stops, streams end with a code that sends clients elsewhere", async () => {
+test("when the server stops, streams end with a status that makes clients fail over", async () => {
   await withServer(async ({ client, server, replica }) => {
     const watch = client.open(WATCH, WatchRequestSchema, WatchResponseSchema);
     watch.send({ requestUnion: { case: "createRequest", value: { key } } });

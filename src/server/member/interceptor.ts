@@ -1,14 +1,15 @@
 /**
- * What every call passes on its way to a service: does this member serve it now, for this client, and is it counted?
+ * The interceptor that every call passes through before it reaches a service. It decides whether this member serves the
+ * call, checks the client's access and records metrics.
  *
- * - A learner serves only what cannot mislead: serializable ranges, its status and its health.
- * - Who sends `hasleader: true` is refused at once while no leader is known, and streams opened with it end when there
- *   has been none for three election timeouts: the client should look for a member that is not cut off.
- * - Where users are known, some calls are only for some of them.
+ * - A learner serves only calls that tolerate stale data: serializable ranges, status, snapshots and health checks.
+ * - A call with `hasleader: true` is refused immediately while no leader is known. Streams with this metadata end after
+ *   three election timeouts without a leader, so that the client can switch to a member that is not partitioned.
+ * - With authentication enabled, most calls require a login or the root role.
  * - A call with a new JWT waits until it is verified.
  * - A call that an outdated user or role could let through waits until this member has caught up.
  * - With an audit log, each outcome is recorded. Services record the requests on bidirectional streams themselves.
- * - When the member stops, open streams end with `server stopped`, so that clients go elsewhere at once.
+ * - When the member stops, open streams end with `server stopped`, so that clients fail over immediately.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { GrpcStatus, type QuorateError } from "../../errors.ts";
@@ -55,14 +56,14 @@ export class Interceptor {
     this.#options = options;
     this.#unsubscribe = options.view.onChange(() => {
       this.#updateNoLeaderTimer();
-      // A joining member accepts streams before its log says that it is a learner, and may then lag without bound.
+      // A joining member accepts streams before its log shows that it is a learner, and may then lag without bound.
       if (options.view.isLearner)
         this.#endStreams(etcdErrors.notSupportedForLearner, ({ path }) => !LEARNER_METHODS.has(path));
     });
     this.#updateNoLeaderTimer();
   }
 
-  /** Streams open now. */
+  /** The number of open streams. */
   get openStreams(): number {
     return this.#openStreams;
   }
@@ -154,7 +155,7 @@ export class Interceptor {
     return { kind: "serverStream", path, handle: (request, call) => open(call as BidiCall, request) };
   }
 
-  /** Ends all streams: the member stops. */
+  /** Ends all streams with `server stopped`. Called when the member stops. */
   close(): void {
     this.#unsubscribe();
     this.#noLeaderTimer?.cancel();

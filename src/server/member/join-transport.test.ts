@@ -23,7 +23,7 @@ function peer(id: bigint): Peer {
   return { id, addresses: [{ host: `10.0.0.${id}`, port: 2380 }] };
 }
 
-/** Introductions over a transport that only remembers whom it is to link to. */
+/** Creates a `JoinTransport` over a fake transport that only records its peers. */
 function setUp(): {
   timeline: Timeline;
   joinTransport: JoinTransport;
@@ -57,10 +57,10 @@ function setUp(): {
   return { timeline, joinTransport, links: () => peers.map(({ id }) => id), stub };
 }
 
-/** What needs no time to pass. */
+/** Waits for pending promise callbacks, without advancing the simulated clock. */
 const flushPromises = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test("it asks until somebody of its cluster answers, and links to all whom that one names", async () => {
+test("polls until a member of its own cluster responds, then connects to the members in the response", async () => {
   const { timeline, joinTransport, links, stub } = setUp();
   joinTransport.setPeers([]);
   joinTransport.start();
@@ -77,7 +77,7 @@ test("it asks until somebody of its cluster answers, and links to all whom that 
   assert.deepEqual(links(), [1n, 2n]);
 });
 
-test("what the replica wants counts more, and once the log names this member it is all that counts", async () => {
+test("merges the replica's peers with the discovered ones, and uses only the replica's once the log contains this member", async () => {
   const { timeline, joinTransport, links, stub } = setUp();
   stub.result = [description(99n, [1n, 2n, 3n])];
   joinTransport.setPeers([]);
@@ -94,7 +94,7 @@ test("what the replica wants counts more, and once the log names this member it 
   assert.equal(stub.queryCount, queryCount);
 });
 
-test("a stop ends the asking, also one whose answer is on its way", async () => {
+test("closing stops the polling and ignores a response that is in flight", async () => {
   const { timeline, joinTransport, links, stub } = setUp();
   stub.result = [description(99n, [1n])];
   joinTransport.start();

@@ -1,7 +1,9 @@
 /**
- * Links for a member whose disk does not say who the members are: one that was added and ended before its first entry,
- * or that lost its log. It asks around until somebody answers, however long that takes, keeps links to those it was told
- * of, and is out of the way as soon as the log has named this member.
+ * Wraps the transport of a member whose data directory does not contain the membership: it was added but stopped before
+ * it received its first entry, or it lost its log.
+ *
+ * The wrapper polls the other members for the member list, without a time limit, and connects to the members on that
+ * list. Once the applied log contains this member, only the replica's peers are used.
  */
 import type { Clock, Logger, MemberId, Scheduled } from "../../environment.ts";
 import type { FrameKind, LinkStatus, Peer, Transport, TransportIdentity } from "../peers/transport.ts";
@@ -14,7 +16,7 @@ export interface JoinTransportOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly queryPeers: () => Promise<readonly ClusterDescription[]>;
-  /** Whether the applied log names this member. */
+  /** Returns true if this member is in the applied membership. */
   readonly isInMembership: () => boolean;
 }
 
@@ -23,8 +25,9 @@ const POLL_INTERVAL_MS = 1_000;
 export class JoinTransport implements Transport {
   readonly #options: JoinTransportOptions;
   readonly #transport: Transport;
-  /** Those the replica wants links to, and those that others spoke of. */
+  /** The peers that the replica has set. */
   #replicaPeers: readonly Peer[] = [];
+  /** The peers learned from another member's cluster description. */
   #discoveredPeers: readonly Peer[] = [];
   #pollTimer: Scheduled | null = null;
   #stopped = false;
@@ -77,7 +80,7 @@ export class JoinTransport implements Transport {
     }
     if (this.#stopped) return;
     if (isInMembership()) {
-      // From now on the replica knows better.
+      // The replica has the membership from its log, so the discovered peers are not needed.
       this.#discoveredPeers = [];
       this.#updatePeers();
       return;

@@ -12,7 +12,7 @@ export class JsonSplitter {
   #depth = 0;
   #isInString = false;
 
-  /** Buffered bytes. */
+  /** The number of buffered bytes. */
   get length(): number {
     return this.#end - this.#start;
   }
@@ -41,7 +41,7 @@ export class JsonSplitter {
     return null;
   }
 
-  /** Removes and returns everything. */
+  /** Removes and returns all buffered text. */
   rest(): string {
     return this.#take(this.length);
   }

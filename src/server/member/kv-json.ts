@@ -12,7 +12,7 @@ const OP_NAMES = {
   txn: "response_txn",
 } as const;
 
-/** The memory that `kvJsonParts` holds, apart from the records. */
+/** Returns the bytes of memory that `kvJsonParts` retains, excluding the records. */
 export function heldBytesOf(op: ResponseOp): number {
   switch (op.type) {
     case "range":
@@ -79,7 +79,7 @@ function keyValue(kv: KeyValue, keysOnly: boolean): string {
   }}`;
 }
 
-/** A field with a leading comma. Zero is omitted. */
+/** Formats an integer field with a leading comma. Returns an empty string for zero. */
 function int64(name: string, value: number | bigint | undefined): string {
   return value ? `,"${name}":"${value}"` : "";
 }

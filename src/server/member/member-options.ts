@@ -3,7 +3,9 @@ import type { Logger } from "../../environment.ts";
 import type { AutoCompaction } from "../replica/compactor.ts";
 import type { InitialMember } from "./bootstrap.ts";
 
-/** Of the groups that a data directory could hold, the one with the keys. */
+/**
+ * The ID of the consensus group that holds the keyspace. The storage format allows several groups per data directory.
+ */
 export const GROUP = 0;
 
 /** Options for `startMember`: cluster bootstrap, listeners, TLS and limits. */

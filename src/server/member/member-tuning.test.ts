@@ -2,19 +2,19 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { defaultTuning, tuningForCapacity } from "./member-tuning.ts";
 
-test("on a small disk the log leaves room for the snapshot that lets it go", () => {
+test("on a small disk, the log leaves enough space for the snapshot that allows its truncation", () => {
   for (let capacity = 64 * 2 ** 20; capacity < 2 ** 40; capacity *= 1.5) {
     const { segmentBytes, snapshotLogBytes, deferredLogBytes } = tuningForCapacity(capacity);
     const snapshot = capacity / 5;
-    // The newest snapshot and the next one; what is logged between them, in whole files; the file in use, and a spare. A
-    // file may grow to twice its size.
+    // The disk must hold the latest snapshot and the next one, the log between them (rounded up to whole segments), the
+    // active segment and a preallocated segment. A segment may grow to twice its nominal size.
     const log =
       Math.max(snapshotLogBytes, deferredLogBytes, snapshot) + 2 * segmentBytes + 2 * segmentBytes + segmentBytes;
     assert.ok(2 * snapshot + log < capacity, `capacity of ${capacity} bytes`);
   }
 });
 
-test("whatever room there is, the storage takes the size of files that follows from it", () => {
+test("the segment size is a multiple of 8, as the storage requires, for any disk capacity", () => {
   for (let capacity = 0; capacity < 4 * 2 ** 30; capacity += 12_345_679)
     assert.equal(tuningForCapacity(capacity).segmentBytes % 8, 0);
 });

@@ -1,6 +1,6 @@
 /**
- * Sizes and intervals within a member that no flag sets: good for all. The simulator draws others, small ones above
- * all, so that what is rare with these happens often.
+ * Internal sizes and intervals that have no flag, because the defaults suit all deployments. The simulator picks other
+ * values at random, mostly small ones, so that rare events happen often.
  */
 
 import type { TransportLimits } from "../peers/limits.ts";
@@ -11,25 +11,31 @@ const MIB = 1024 ** 2;
 
 export interface MemberTuning {
   readonly tickMs: number;
-  /** Bytes of one file of the log. */
+  /** The size of a log segment. */
   readonly segmentBytes: number;
   readonly segmentReuse: ReusePolicy;
-  /** The least bytes of log between two snapshots, however few entries. */
+  /**
+   * The minimum bytes of log that trigger a snapshot before the entry count does. The threshold is higher if the last
+   * snapshot was larger.
+   */
   readonly snapshotLogBytes: number;
   /** With large values, the log may grow to this size before a snapshot. A restart reads it into memory. */
   readonly deferredLogBytes: number;
-  /** Bytes of entries behind a snapshot that stay in memory for peers that lag a little. */
+  /** Bytes of entries that stay in memory after a snapshot, so that slow peers can catch up. */
   readonly catchUpBytes: number;
-  /** The most bytes of a snapshot in one message to a peer. */
+  /** The maximum bytes of snapshot data in one message to a peer. */
   readonly snapshotChunkBytes: number;
-  /** Without an acknowledgement for this long, what was sent of a snapshot is sent again. */
+  /** Snapshot chunks are sent again if no acknowledgement arrives for this long. */
   readonly snapshotResendMs: number;
   /** As in `EngineOptions`. */
   readonly maxMessageBytes: number;
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
   readonly maxUncommittedBytes: number;
-  /** How long a member that nobody waits for may be behind the leader's commits (its watchers, its serializable reads). */
+  /**
+   * How long the leader may delay commit notices to a member on which no client is waiting. That member's watchers and
+   * serializable reads lag accordingly.
+   */
   readonly commitNoticeMs: number;
   /** As in `ReplicaOptions`. */
   readonly maxPendingCommands: number;
@@ -37,9 +43,9 @@ export interface MemberTuning {
   readonly maxStateBytes: number;
   /** Counted against the quota for each key, in addition to its size. */
   readonly keyReserveBytes: number;
-  /** A call is given up after this and two election timeouts. */
+  /** A call times out after this duration plus two election timeouts. */
   readonly callTimeoutMs: number;
-  /** Other than the transport's own. */
+  /** Overrides of the transport's default limits. */
   readonly links: Partial<TransportLimits>;
 }
 
@@ -65,15 +71,16 @@ export const defaultTuning: MemberTuning = {
   links: {},
 };
 
-/** One file of the log takes this part of a small disk, and the log between two snapshots twice as much. */
+/** The fraction of a small disk that one log segment takes. The log between two snapshots takes twice as much. */
 const SEGMENT_SHARE = 1 / 32;
-/** Files of the log have a multiple of this. */
+/** Segment sizes are a multiple of this. */
 const BLOCK_BYTES = 4096;
 
 /**
- * What differs where there is little room. With the usual sizes the log would take all of it before the next snapshot is due,
- * which then has none; and without a snapshot the log stays: the member would wait for ever.
- * @param roomBytes of the data directory: what it has, and what is free
+ * Scales the log sizes down for a small disk. With the defaults, the log would fill the disk before the next snapshot
+ * is due. The snapshot could then not be written, so the log could not be truncated, and the member would be blocked
+ * forever.
+ * @param capacityBytes the space available to the data directory: its current size plus the free space
  */
 export function tuningForCapacity(
   capacityBytes: number,

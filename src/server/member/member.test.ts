@@ -11,7 +11,7 @@ import type { RunningMember } from "./assemble.ts";
 import { startMember } from "./member.ts";
 import type { MemberOptions } from "./member-options.ts";
 
-/** A server on a port of its own, which is free again once it is closed. */
+/** Occupies an ephemeral port until the returned server is closed. */
 function occupyPort(): Promise<{ server: Server; port: number }> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -50,7 +50,7 @@ function optionsOf(directory: string, name: string, peerUrl: string): Omit<Membe
   };
 }
 
-test("a member whose first start ended before the log named it joins at the next start", async () => {
+test("a member whose first start failed before it received the log joins on its next start", async () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-member-"));
   const [first, second] = [await freeUrl(), await freeUrl()];
   const a = { name: "a", peerUrls: [first] };
@@ -66,7 +66,7 @@ test("a member whose first start ended before the log named it joins at the next
       initialCluster: [a, b],
       initialClusterState: "existing",
     };
-    // It gets as far as making its data directory.
+    // This start fails after it has created the data directory.
     await assert.rejects(
       startMember({ ...options, listenClientUrls: [`http://127.0.0.1:${taken.port}`] }),
       /the port is in use/,
@@ -82,7 +82,7 @@ test("a member whose first start ended before the log named it joins at the next
   }
 });
 
-test("no member founds a cluster beside the one that runs where it wants to be", async () => {
+test("a member refuses to bootstrap if another cluster is running at the --initial-cluster addresses", async () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-member-"));
   const [first, second] = [await freeUrl(), await freeUrl()];
   const a = { name: "a", peerUrls: [first] };
@@ -112,7 +112,7 @@ test("no member founds a cluster beside the one that runs where it wants to be",
   }
 });
 
-test("members that all moved at once find each other where --initial-cluster says that they are now", async () => {
+test("members whose addresses all changed at once reconnect through the new --initial-cluster URLs", async () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-member-"));
   let members: RunningMember[] = [];
   try {
@@ -131,7 +131,7 @@ test("members that all moved at once find each other where --initial-cluster say
   }
 });
 
-test("a damaged member is repaired from the others, though its flags name them no more", async () => {
+test("a damaged member is repaired from its peers even if --initial-cluster does not list them", async () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-member-"));
   const urls = [await freeUrl(), await freeUrl(), await freeUrl()];
   const initialCluster = urls.map((url, at) => ({ name: `m${at}`, peerUrls: [url] }));
@@ -145,7 +145,7 @@ test("a damaged member is repaired from the others, though its flags name them n
     const log = join(directory, "m2", "log");
     const path = join(log, readdirSync(log).findLast((name) => name.endsWith(".log")) ?? "");
     const content = readFileSync(path);
-    // The first name that was published: others were written behind it.
+    // Corrupt the first published client URL. Other entries follow it, so the damage is not a torn tail.
     content.fill(0, content.indexOf("http://127.0.0.1:1"), content.indexOf("http://127.0.0.1:1") + 4);
     writeFileSync(path, content);
     const alone = initialCluster.slice(2);
@@ -158,7 +158,7 @@ test("a damaged member is repaired from the others, though its flags name them n
   }
 });
 
-test("a member hands leadership over when it stops, unless it is told that the others stop, too", async () => {
+test("a stopping leader transfers leadership unless handOver is false", async () => {
   for (const handOver of [true, false]) {
     const directory = mkdtempSync(join(tmpdir(), "quorate-member-"));
     const urls = [await freeUrl(), await freeUrl()];
@@ -185,7 +185,7 @@ test("a member hands leadership over when it stops, unless it is told that the o
   }
 });
 
-test("its metrics tell how long the disk took, and of calls that nobody answered in time", async () => {
+test("metrics count fsyncs, and proposals and reads that time out", async () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-member-"));
   const peerUrl = await freeUrl();
   const member = await startMember({
@@ -207,7 +207,7 @@ test("its metrics tell how long the disk took, and of calls that nobody answered
     assert.ok((await count("etcd_disk_wal_fsync_duration_seconds_count")) > 0);
     assert.equal(await count("etcd_server_proposals_failed_total"), 0);
     assert.equal(await count("etcd_server_slow_read_indexes_total"), 0);
-    // From now on two are needed to decide, and the other one never starts.
+    // Adding a voter that never starts makes the quorum of two unreachable.
     await replica.changeMembership({ type: "add", peerUrls: [await freeUrl()], learner: false });
     assert.equal((await lease(2n, 50)).type, "error");
     const error = await new Promise((resolve) => replica.linearize(resolve, { timeoutMs: 50 }));

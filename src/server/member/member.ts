@@ -1,6 +1,4 @@
-/**
- * A member on a real machine: what `quorate serve` runs and what a program embeds.
- */
+/** Starts a member in the real Node environment. Used by `quorate serve` and by applications that embed a member. */
 
 import { resolve } from "node:path";
 import { crc32 as zlibCrc32 } from "node:zlib";

@@ -1,6 +1,7 @@
 /**
- * Fits a member into its memory limits. Local buffers always shrink. A quota or history budget that is configured
- * stays, because clients must see the same results whichever member leads; `start()` and `quorate dev` fit the defaults.
+ * Fits a member into its memory limits. Local buffers are always scaled down to fit. A configured quota or history
+ * budget is left unchanged, because clients must see the same results whichever member leads. `start()` and `quorate
+ * dev` scale down the defaults of those two.
  */
 import { RECORD_OVERHEAD_BYTES } from "../state-machine/record.ts";
 import type { MemberOptions } from "./member-options.ts";
@@ -12,11 +13,17 @@ export const DEFAULT_QUOTA_BYTES: number = 2048 * MIB;
 export const DEFAULT_HISTORY_BUDGET_BYTES: number = 256 * MIB;
 /** Memory per stored byte, including the garbage collector's headroom and snapshots. */
 const MEMORY_PER_BYTE = 3;
-/** What a busy member needs without any data. */
+/** The memory that a busy member needs without any data. */
 const BASE_BYTES = 192 * MIB;
-/** The same in the heap (18 MiB measured), plus the writes that are applied before a compaction takes effect. */
+/**
+ * The heap that a busy member needs without any data (18 MiB measured), plus the writes that are applied before a
+ * compaction takes effect.
+ */
 const BASE_HEAP_BYTES = 32 * MIB;
-/** Stored bytes per byte of heap. Snapshots retain more, and V8 can give up when over 80% stays in use. */
+/**
+ * Stored bytes per byte of heap. The rest is headroom: snapshots retain extra data, and V8 can abort if over 80% of the
+ * heap stays in use.
+ */
 const HEAP_SHARE = 2 / 3;
 const MIN_CAPACITY_BYTES = 5 * MIB;
 const HISTORY_SHARE = 1 / 5;
@@ -31,7 +38,7 @@ const BUFFERS = [
 
 type DataLimits = Pick<MemberOptions, "quotaBackendBytes" | "historyBudgetBytes">;
 
-/** The bytes of live data and history that fit. */
+/** Returns how many bytes of live data and history fit within the limits. */
 export function capacityOf({ total, heap }: MemoryLimits): number {
   const inTotal = (total - BASE_BYTES) / MEMORY_PER_BYTE;
   return Math.max(MIN_CAPACITY_BYTES, Math.min(inTotal, (heap - BASE_HEAP_BYTES) * HEAP_SHARE));
@@ -47,20 +54,23 @@ export function fitDataLimits(given: DataLimits, memory: MemoryLimits): Required
   };
 }
 
-/** For a quota that stands for the heap: deleting a key, which is the remedy at the quota, first allocates a tombstone. */
+/**
+ * Returns the bytes to reserve per key if the quota is derived from the heap size. Deleting keys, which is the remedy
+ * for a full quota, first allocates a tombstone for each.
+ */
 export function keyReserveBytes(given: DataLimits, memory: MemoryLimits): number {
   const isFitted = !given.quotaBackendBytes && fitDataLimits(given, memory).quotaBackendBytes < DEFAULT_QUOTA_BYTES;
   return isFitted ? RECORD_OVERHEAD_BYTES : 0;
 }
 
-/** The tuning for a real process. */
+/** Adapts the tuning to the memory limits of a real process. */
 export function fitTuning(
   tuning: Partial<MemberTuning>,
   { total, heap }: MemoryLimits,
   maxRequestBytes?: number,
 ): Partial<MemberTuning> {
   return {
-    // A small heap needs small buffers too: what they hold is about to be applied.
+    // A small heap needs small buffers too, because buffered entries move into the heap when they are applied.
     ...withinMemory(tuning, Math.min(total, 2 * heap), maxRequestBytes),
     maxStateBytes: Math.max(MIN_CAPACITY_BYTES, (heap - BASE_HEAP_BYTES) * HEAP_SHARE),
   };

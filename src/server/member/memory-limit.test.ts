@@ -50,7 +50,7 @@ test("the warning suggests settings that fit", () => {
   assert.equal(memoryWarning({ quotaBackendBytes, historyBudgetBytes }, 512 * MIB), null);
 });
 
-test("default limits shrink to the heap and the container, and given ones stay", () => {
+test("default limits shrink to fit the heap and the container, and configured limits are unchanged", () => {
   const defaults = { quotaBackendBytes: 2048 * MIB, historyBudgetBytes: 256 * MIB };
   assert.deepEqual(fitDataLimits({}, { total: NONE, heap: 4096 * MIB }), defaults);
   const inHeap = fitDataLimits({ quotaBackendBytes: 0 }, { total: NONE, heap: 272 * MIB });

@@ -5,15 +5,15 @@ import { join } from "node:path";
 
 const MIB = 1024 ** 2;
 
-/** In bytes. */
+/** Memory limits in bytes. */
 export interface MemoryLimits {
-  /** For the whole process. */
+  /** The limit for the whole process. */
   readonly total: number;
-  /** For this thread's old generation, which holds the keyspace. */
+  /** The limit for this thread's old generation, which holds the keyspace. */
   readonly heap: number;
 }
 
-/** @param flags those of the main thread, since V8 applies them to workers too */
+/** @param flags the Node flags of the main thread, since V8 applies them to workers too */
 export function memoryLimits(flags: readonly string[] = nodeFlags()): MemoryLimits {
   return { total: totalMemory(), heap: oldSpaceBytes(flags) };
 }
@@ -22,7 +22,7 @@ export function totalMemory(): number {
   return Math.min(totalmem(), cgroupMemoryLimit());
 }
 
-/** In ascending order of precedence. */
+/** Returns the process's Node flags in ascending order of precedence. */
 export function nodeFlags(): string[] {
   return [process.env["NODE_OPTIONS"] ?? "", ...process.execArgv];
 }

@@ -8,7 +8,7 @@ import { jsonOf, jsonParts, messageOf } from "./message-json.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-test("messages are the JSON that protobuf makes of them", () => {
+test("messages encode to the same JSON as with the protobuf library", () => {
   const put = {
     case: "requestPut",
     value: create(PutRequestSchema, { key: bytes("k"), value: bytes("\0ÿ>?") }),
@@ -58,7 +58,7 @@ test("a large encoded message yields the same JSON in small parts", () => {
   }
 });
 
-test("64-bit numbers are what was sent, as text and as numbers", () => {
+test("64-bit integers are parsed exactly, from both strings and numbers", () => {
   const id = 7587888888888888881n;
   for (const text of [`{"ID": ${id}, "TTL": 60}`, `{"ID": "${id}", "TTL": "60"}`]) {
     const { ID, TTL } = messageOf(LeaseGrantRequestSchema, text);
@@ -71,7 +71,7 @@ test("64-bit numbers are what was sent, as text and as numbers", () => {
   assert.throws(() => messageOf(PutRequestSchema, '{"key": 12345678901234567890}'), /PutRequest\.key/);
 });
 
-test("what is misspelt or not encoded is refused, what is not known is ignored", () => {
+test("misspelled enum values and invalid base64 are rejected, and unknown fields are ignored", () => {
   assert.deepEqual(messageOf(PutRequestSchema, '{"key": "Zm\\n9v\\n", "new": {"key": 1}}').key, bytes("foo"));
   for (const key of ["foo", "a b", "Zm8", "_-8=", "Zm=v", "Zg==="]) {
     assert.throws(() => messageOf(PutRequestSchema, JSON.stringify({ key })), /"key" must be padded base64/, key);

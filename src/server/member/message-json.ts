@@ -1,8 +1,10 @@
 /**
- * Messages of etcd's API as JSON, in protobuf's mapping: bytes are base64, 64-bit numbers are text, what is empty is left out.
+ * Converts etcd API messages to and from protobuf's JSON mapping: bytes are base64, 64-bit integers are strings, and
+ * empty fields are omitted.
  *
- * Where the runtime has no native base64 for bytes, the library's costs 0.2 s of a member's time for each MiB. And it is given
- * numbers as `JSON.parse` makes them, which rounds above 2^53: lease ids are larger.
+ * The protobuf library's conversion is not enough, for two reasons. On runtimes without native base64 for byte arrays,
+ * it takes 0.2 s per MiB. It also receives numbers from `JSON.parse`, which rounds above 2^53, and lease IDs are
+ * larger.
  */
 import {
   type DescField,
@@ -18,12 +20,18 @@ import { BinaryReader } from "@bufbuild/protobuf/wire";
 /** Larger messages are converted one field at a time. */
 const SMALL_MESSAGE_BYTES = 16 * 1024;
 
-/** With the names of fields as its .proto file has them. Maps, floats and `optional`, which etcd's API has not, are not known. */
+/**
+ * Encodes a message as JSON with the field names of its .proto file. Maps, floats and `optional` are not supported,
+ * because etcd's API does not use them.
+ */
 export function jsonOf(schema: DescMessage, message: Message): string {
   return writerOf(schema)(message);
 }
 
-/** The JSON of an encoded message, generated lazily. The elements of a list must be adjacent, as our encoders write them. */
+/**
+ * Generates the JSON of an encoded message lazily. The elements of a repeated field must be adjacent, as our encoders
+ * write them.
+ */
 export function* jsonParts(schema: DescMessage, bytes: Uint8Array): Generator<string> {
   if (bytes.length <= SMALL_MESSAGE_BYTES) return yield jsonOf(schema, fromBinary(schema, bytes));
   const reader = new BinaryReader(bytes);
@@ -45,20 +53,26 @@ export function* jsonParts(schema: DescMessage, bytes: Uint8Array): Generator<st
   yield `${bracket(previous, "]")}}`;
 }
 
-/** The value of one encoded field, or its comma-separated values if it is packed. No response has a scalar in a oneof. */
+/**
+ * Returns the JSON value of one encoded field, or its comma-separated values if it is packed. No response has a scalar
+ * in a oneof.
+ */
 function scalarsJson(field: DescField, encoded: Uint8Array): string {
   const values: Values = fromBinary(field.parent, encoded);
   return [values[field.localName]].flat().map(valueWriter(field)).join(",");
 }
 
-/** @throws Error if the text is no JSON, or no such message. Fields that are not known are ignored. */
+/**
+ * Parses a message from JSON, ignoring unknown fields.
+ * @throws Error if the text is not valid JSON or does not match the schema
+ */
 export function messageOf<D extends DescMessage>(schema: D, text: string): ReturnType<typeof fromJson<D>> {
   return fromJson(schema, dropUnknownFields(schema, JSON.parse(text, reviveLargeInteger)) as JsonValue);
 }
 
 /**
- * Without fields that are not known. Where the library leaves these out, it leaves out names of values that are not known, too:
- * a comparison whose `result` is misspelt would be one for equality.
+ * Removes unknown fields. The library's option for this also ignores unknown enum values, so a comparison with a
+ * misspelled `result` would become a test for equality.
  */
 function dropUnknownFields(schema: DescMessage, json: unknown): unknown {
   if (json === null || typeof json !== "object" || Array.isArray(json)) return json;
@@ -69,7 +83,10 @@ function dropUnknownFields(schema: DescMessage, json: unknown): unknown {
   return Object.fromEntries(fields);
 }
 
-/** The library makes bytes of any text. Most often, what is no base64 is a key that should have been encoded. */
+/**
+ * Validates a field's value, because the library decodes almost any string as base64. Invalid base64 is usually a key
+ * that the client forgot to encode.
+ */
 function validateField(field: DescField, value: unknown): unknown {
   if (Array.isArray(value)) return value.map((element) => validateField(field, element));
   if (field.message !== undefined) return dropUnknownFields(field.message, value);
@@ -80,7 +97,7 @@ function validateField(field: DescField, value: unknown): unknown {
   return value;
 }
 
-/** Many encoders break lines. */
+/** Line breaks are allowed, because many encoders insert them. */
 function isBase64(text: string): boolean {
   const digits = text.replace(/[\r\n]/g, "");
   return digits.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(digits);
@@ -88,7 +105,7 @@ function isBase64(text: string): boolean {
 
 type Write = (value: unknown) => string;
 
-/** What depends on the schema alone is found out once. */
+/** Caches one writer per schema, so that each schema is inspected only once. */
 const writers = new Map<DescMessage, Write>();
 
 function writerOf(schema: DescMessage): Write {
@@ -100,7 +117,7 @@ function writerOf(schema: DescMessage): Write {
     for (const field of fields) text += field(message as Values);
     return text === "" ? "{}" : `{${text.slice(1)}}`;
   };
-  // Before its fields: messages may have messages of their own kind.
+  // Cache the writer before building those of its fields, because message types can be recursive.
   writers.set(schema, write);
   fields = schema.fields.map(fieldWriter);
   return write;
@@ -108,7 +125,9 @@ function writerOf(schema: DescMessage): Write {
 
 type Values = Readonly<Record<string, unknown>>;
 
-/** Writes a comma, the field's name and its value; nothing if it is not set, or empty. */
+/**
+ * Returns a function that writes a comma, the field's name and its value, or nothing if the field is unset or empty.
+ */
 function fieldWriter(field: DescField): (message: Values) => string {
   const { localName, oneof, fieldKind } = field;
   const name = `,"${field.name}":`;
@@ -143,7 +162,7 @@ function base64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
 }
 
-/** Keeps whole numbers that a `number` would round. */
+/** A `JSON.parse` reviver that returns a bigint for integers that a `number` would round. */
 function reviveLargeInteger(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
   const isRounded = typeof value === "number" && !Number.isSafeInteger(value);
   return isRounded && /^-?\d+$/.test(context?.source ?? "") ? BigInt(context?.source ?? 0) : value;

@@ -1,5 +1,6 @@
 /**
- * Messages of the generated code to bytes and back, and handlers in terms of them: for calls that are rare enough.
+ * Helpers for services: encoding and decoding of generated protobuf messages, and handlers built on them. The generated
+ * codecs are meant for infrequent calls.
  */
 import {
   create,
@@ -13,7 +14,7 @@ import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { Call, Method, Respond } from "./grpc-listener.ts";
 
-/** @throws QuorateError if the bytes are no such message. */
+/** @throws QuorateError if the bytes are not a valid message of this type */
 export function decodeMessage<D extends DescMessage>(schema: D, bytes: Uint8Array): MessageShape<D> {
   try {
     return fromBinary(schema, bytes);
@@ -27,7 +28,7 @@ export function encodeMessage<D extends DescMessage>(schema: D, content: Message
   return toBinary(schema, create(schema, content));
 }
 
-/** What to tell a client of anything that was thrown. */
+/** Converts a thrown value to the error that is sent to the client. */
 export function errorFor(thrown: unknown): QuorateError {
   if (thrown instanceof QuorateError) return thrown;
   const text = isError(thrown) ? thrown.message : String(thrown);
@@ -36,7 +37,7 @@ export function errorFor(thrown: unknown): QuorateError {
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Runs what answers a call, and answers for it if it throws. */
+/** Responds with the result of `run`, or with the error that it throws. */
 export function respondWith(respond: Respond, run: () => Uint8Array): void {
   let response: Uint8Array;
   try {
@@ -48,7 +49,10 @@ export function respondWith(respond: Respond, run: () => Uint8Array): void {
   respond(null, response);
 }
 
-/** The same in the client's turn, as the answer may be large. For who has given up none is made. */
+/**
+ * Like `respondWith`, for responses that may be large: `run` waits in the fair queue, and is skipped if the call is
+ * cancelled by then.
+ */
 export function respondWhenScheduled(call: Call, respond: Respond, run: () => Uint8Array): void {
   call.scheduleWork(() => {
     if (call.cancelled) refuse(respond, etcdErrors.requestCanceled());
@@ -56,12 +60,12 @@ export function respondWhenScheduled(call: Call, respond: Respond, run: () => Ui
   });
 }
 
-/** Answers with an error. */
+/** Responds with an error. */
 export function refuse(respond: Respond, error: unknown): void {
   respond(errorFor(error), NO_BYTES);
 }
 
-/** A unary method of generated messages. */
+/** Builds a unary method from a handler that takes and returns generated protobuf messages. */
 export function unaryMethod<I extends DescMessage, O extends DescMessage>(
   path: string,
   input: I,

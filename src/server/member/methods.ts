@@ -1,5 +1,6 @@
 /**
- * Every call that a member answers, behind its gate: what a front door serves, and what the simulator's clients call.
+ * Builds the table of all methods that a member serves, each wrapped by the interceptor. The listeners serve this
+ * table, and the simulator's clients call it directly.
  */
 import type { Environment } from "../../environment.ts";
 import { nullLogger } from "../../shared/node/logger.ts";
@@ -32,25 +33,32 @@ import { watchMethods } from "./services/watch.ts";
 import type { WatchPacer } from "./services/watch-pacer.ts";
 import { logSlowRequests } from "./slow-requests.ts";
 
-/** What the services of one member are told. */
+/** Configuration of a member's services. */
 export interface MethodOptions extends SnapshotOptions {
   /** The member's whole configuration. Absent when a server is started on a bare replica. */
   readonly member?: MemberOptions;
-  /** Bytes of one request, 1.5 MiB unless given; messages above it and 512 KiB more are not even read. */
+  /**
+   * Maximum size of a request. Default: 1.5 MiB. A message that exceeds it by more than 512 KiB is rejected without
+   * being read.
+   */
   readonly maxRequestBytes?: number;
-  /** Operations of one transaction; 128 unless given. */
+  /** Maximum number of operations in a transaction. Default: 128. */
   readonly maxTxnOps?: number;
-  /** Bytes of live data; 2 GiB unless given, 0 for any. */
+  /** Quota for live data. 0 means unlimited. Default: 2 GiB. */
   readonly quotaBytes?: number;
-  /** Bytes of the calls that wait for this member to catch up; 128 MiB unless given. */
+  /** Maximum total size of the calls that wait for this member to catch up. Default: 128 MiB. */
   readonly maxPendingBytes?: number;
   /** As in `MemberTuning`. */
   readonly keyReserveBytes?: number;
-  /** What the engine uses; 1000 unless given. */
+  /** The engine's election timeout. Default: 1,000. */
   readonly electionTimeoutMs?: number;
-  /** How often idle watchers that ask for it are told of progress; 10 minutes unless given, at least 100 ms. */
+  /**
+   * Interval between progress notifications to idle watchers that request them. Default: 10 minutes. Minimum: 100 ms.
+   */
   readonly watchProgressIntervalMs?: number;
-  /** Replaces the default pacer. The simulator's pacer also delays a few watchers, not only hundreds. */
+  /**
+   * Replaces the default pacer. The simulator uses a pacer that takes effect with a few watchers instead of hundreds.
+   */
   readonly watchPacer?: WatchPacer;
   /** Asks the other members which commands they support. Without it the backup service is not offered. */
   readonly surveyPeers?: () => Promise<readonly PeerReport[]>;

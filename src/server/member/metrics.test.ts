@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Metrics } from "./metrics.ts";
 
-test("the page has each family once, with its help and type, and escapes what it must", () => {
+test("the output lists each family once with its help and type, and escapes special characters", () => {
   const metrics = new Metrics();
   const calls = metrics.counter("calls_total", "Calls.\nAll of them \\ ever.");
   calls.add(2, { path: 'a"b\\c\nd' });
@@ -28,7 +28,7 @@ test("the page has each family once, with its help and type, and escapes what it
   );
 });
 
-test("a histogram's buckets are sums, and a value on a bound belongs below it", () => {
+test("histogram buckets are cumulative, and their upper bounds are inclusive", () => {
   const metrics = new Metrics();
   const sizes = metrics.histogram("sizes", "Sizes.", [1, 2]);
   for (const size of [0.5, 1, 2, 3]) sizes.observe(size);
@@ -41,7 +41,7 @@ test("a histogram's buckets are sums, and a value on a bound belongs below it", 
   ]);
 });
 
-test("wrong use is refused: a bad or taken name, a counter that falls", () => {
+test("rejects an invalid or duplicate metric name, and a negative counter increment", () => {
   const metrics = new Metrics();
   metrics.counter("a", "A.");
   assert.throws(() => metrics.counter("a", "A."), /the metric a is already registered/);

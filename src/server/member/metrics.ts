@@ -16,7 +16,7 @@ interface Family {
 
 const NAME = /^[a-zA-Z_:][a-zA-Z0-9_:]*$/;
 
-/** Bucket bounds that start at `first` and double. */
+/** Returns `count` bucket bounds that start at `first` and double each time. */
 export function exponentialBounds(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, at) => first * 2 ** at);
 }
@@ -24,7 +24,7 @@ export function exponentialBounds(first: number, count: number): number[] {
 /** etcd's usual buckets: 1 ms to about 8 s. */
 export const LATENCY_BOUNDS: readonly number[] = exponentialBounds(0.001, 14);
 
-/** One number of a counter. */
+/** The mutable value of one counter or gauge series. */
 export interface Cell {
   value: number;
 }
@@ -42,7 +42,7 @@ export class Counter {
     this.cell(labels).value += amount;
   }
 
-  /** The number for these labels, to be kept and raised by whoever counts often. */
+  /** Finds or creates the series with these labels. Callers on a hot path keep the cell and increment it directly. */
   cell(labels: Labels): Cell {
     const key = labelText(labels);
     let cell = this.#cells.get(key);
@@ -61,7 +61,7 @@ export class Counter {
 export class Histogram {
   readonly #name: string;
   readonly #labels: Labels;
-  /** Upper bounds, ascending; a last one of infinity is understood. */
+  /** Upper bounds in ascending order. The last bucket, +Inf, is implicit. */
   readonly #bounds: readonly number[];
   readonly #counts: number[];
   #sum = 0;
@@ -137,7 +137,7 @@ export class Metrics {
     this.observed("counter", name, help, read);
   }
 
-  /** A value that is read when the page is made. */
+  /** Registers a single series whose value is read during the scrape. */
   observed(type: "counter" | "gauge", name: string, help: string, read: () => number, labels: Labels = {}): void {
     this.collected(type, name, help, () => [[labels, read()]]);
   }
@@ -148,7 +148,7 @@ export class Metrics {
     this.#add({ name, help, type, lines });
   }
 
-  /** The whole page. */
+  /** Renders all metrics in the text format. */
   text(): string {
     let page = "";
     for (const { name, help, type, lines } of this.#families.values()) {
@@ -168,7 +168,7 @@ export class Metrics {
 /** Caches the two series that differ in the `success` label. Each appears on first use. */
 export function bySuccess(family: (labels: Labels) => Histogram, labels: Labels = {}): (success: boolean) => Histogram {
   const series: Histogram[] = [];
-  // Sorted like etcd's, for scripts that search the text.
+  // Labels are sorted as in etcd's output, for scripts that search the text.
   const create = (success: boolean): Histogram => {
     const pairs = Object.entries({ ...labels, success: String(success) }).sort(([a], [b]) => (a < b ? -1 : 1));
     const histogram = family(Object.fromEntries(pairs));

@@ -12,7 +12,7 @@ const flushEventLoop = async (): Promise<void> => {
 
 const attributes = { name: "two", clientUrls: ["http://10.0.0.2:2379"] };
 
-test("a member is named as soon as there is a leader", async () => {
+test("a member publishes its name once, as soon as there is a leader", async () => {
   const clock = new SteppedClock();
   const replica = new FakeReplica(clock);
   replica.setStatus({ leader: 0n });
@@ -30,7 +30,7 @@ test("a member is named as soon as there is a leader", async () => {
   stop();
 });
 
-test("addresses that were changed and changed back are said again, though the log had them once", async () => {
+test("URLs that were changed and changed back are published again, even though an older log entry has them", async () => {
   const clock = new SteppedClock();
   const replica = new FakeReplica(clock);
   const { memberId } = replica;

@@ -1,6 +1,7 @@
 /**
- * Tells the cluster this member's name and client addresses, through the log, as soon as it takes part; until then it counts
- * as not started. Repeated until it worked, and again when the addresses were changed at a restart.
+ * Publishes this member's name and client URLs through the log as soon as there is a leader. The member counts as not
+ * started until then. Publishing is retried until it succeeds, and is repeated after a restart if the values have
+ * changed.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import type { Replica } from "../replica/interface.ts";
@@ -14,7 +15,7 @@ export interface MemberAttributes {
   readonly bootstrap?: BootstrapProposal;
 }
 
-/** Returns the way to stop. */
+/** Starts publishing, and returns a function that stops it. */
 export function publish(replica: Replica, clock: Clock, attributes: MemberAttributes): () => void {
   const { name, clientUrls } = attributes;
   const command = clusterCommand({ type: "memberAttributes", id: replica.memberId, ...attributes });
@@ -34,11 +35,11 @@ export function publish(replica: Replica, clock: Clock, attributes: MemberAttrib
     if (isStopped || isInFlight || replica.status().engine.leader === 0n) return;
     retryTimer?.cancel();
     isInFlight = true;
-    // What is applied here after a start may be from before the addresses were changed the last time.
+    // Linearize first, because after a restart the applied state may predate the last change of the URLs.
     replica.linearize((error) => {
       if (isStopped) return;
       const member = replica.keyspace.members.get(replica.memberId);
-      // A member that is not in the list yet still waits for the entry that adds it.
+      // A member that is not in the list yet has not applied the entry that adds it.
       if (error !== null || member === null) return retryLater();
       if (member.name === name && member.clientUrls.join() === clientUrls.join()) return stop();
       replica.propose(command, retryLater);

@@ -1,4 +1,4 @@
-/** Asks the members that `--initial-cluster` names, as far as they can be reached, which cluster they are and who is in it. */
+/** Queries the reachable members of `--initial-cluster` for their cluster ID and member list. */
 import type { Environment } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
 import { queryCluster } from "../peers/cluster-query.ts";
@@ -16,9 +16,9 @@ export interface PeerQueryOptions {
 const QUERY_TIMEOUT_MS = 2_000;
 
 /**
- * What the others say, those with the most members first; nothing of those that do not answer in time, or that do not
- * know the members themselves.
- * @throws QuorateError CONFIG naming a URL that cannot be used.
+ * Returns the cluster descriptions of the other members, longest member list first. Omits members that do not respond
+ * in time or whose member list is empty.
+ * @throws QuorateError CONFIG naming a URL that cannot be used
  */
 export async function queryPeers(
   options: PeerQueryOptions,
@@ -42,7 +42,7 @@ export async function queryPeers(
 
 export interface PeerReport {
   readonly member: Member;
-  /** Null: the member did not respond. */
+  /** Null if the member did not respond. */
   readonly description: ClusterDescription | null;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Refuses writes that would bring live data over the quota, and raises the NOSPACE alarm, so that all members refuse
- * them until there is room. History does not count: it is compacted by itself when it grows too large.
+ * Rejects writes that would take live data over the quota, and raises the NOSPACE alarm so that all members reject
+ * writes until space is freed. History does not count, because it is compacted automatically when it grows too large.
  */
 
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -20,7 +20,7 @@ export class QuotaGuard {
     this.#keyReserveBytes = keyReserveBytes;
   }
 
-  /** @throws QuorateError if there is no room for this many bytes more. */
+  /** @throws QuorateError if adding `bytes` would exceed the quota */
   check(bytes: number): void {
     const { liveBytes, keyCount } = this.#replica.keyspace;
     if (this.#quotaBytes === 0 || liveBytes + keyCount * this.#keyReserveBytes + bytes <= this.#quotaBytes) return;

@@ -1,4 +1,4 @@
-/** The state of a member that will not run again, from its data directory. */
+/** Reads the state of a permanently stopped member from its data directory. */
 
 import type { Clock, Environment } from "../../environment.ts";
 import { EntryKind } from "../consensus/engine.ts";
@@ -10,7 +10,7 @@ import { GROUP } from "./member-options.ts";
 
 export interface DataDirectory {
   readonly keyspace: Keyspace;
-  /** What was damaged or missing, for people; empty if all was well. */
+  /** Human-readable descriptions of damaged or missing data. Empty if the directory is intact. */
   readonly findings: readonly string[];
   /**
    * Why `keyspace` may lack acknowledged writes: the member has lost some, or it has not caught up with the entry that
@@ -20,9 +20,9 @@ export interface DataDirectory {
 }
 
 /**
- * All that the disk holds counts, whether it is known to be committed or not: there is no majority left to ask, and what a
- * client was told is written may be in the last entries. Changes nothing in the directory.
- * @throws QuorateError DATA_DIR if it is in use, or no member's
+ * Rebuilds the keyspace from everything on disk, including entries that are not known to be committed. There is no
+ * quorum left to confirm them, and the last entries may contain acknowledged writes. Does not modify the directory.
+ * @throws QuorateError DATA_DIR if the directory is in use or is not a member's data directory
  */
 export async function readDataDirectory(environment: Environment, path: string): Promise<DataDirectory> {
   const directory = await readDirectory(environment, path, GROUP);

@@ -17,21 +17,24 @@ const CHUNK_BYTES = 1 << 20;
 export interface Seed {
   readonly engine: EngineKind;
   readonly keyspace: Keyspace;
-  /** After everything that the storage holds. */
+  /** Must be later than every position in the storage. */
   readonly position: Position;
-  /** Replaces the secret that signs login tokens. A new cluster needs it, because it may have lost their revocation. */
+  /**
+   * Replaces the secret that signs login tokens. A new cluster needs a new secret, because its data may lack the
+   * changes that revoked old tokens.
+   */
   readonly secret?: string;
   /** Replaces these parts of the keyspace. All members become voters. */
   readonly state: Pick<ImageState, "members"> & Partial<ImageState>;
 }
 
-/** Makes `self` the only member, and excludes all others for good. */
+/** Makes `self` the only member, and permanently excludes all others. */
 export function soleMemberState(members: MemberRegistry, self: Member, random: Random): Seed["state"] {
   const known = [...members.removed(), ...members.list().map(({ id }) => id)];
   return {
     members: [self],
     removedMembers: known.filter((id) => id !== self.id),
-    // These exclude even the old members that this one never heard of. Format 1 members have no bootstrap ID.
+    // These fields also exclude old members that are unknown to this member. Format 1 members have no bootstrap ID.
     bootstrapId: random.uint64() || 1n,
     requiredFormat: Math.max(2, members.requiredFormat),
   };

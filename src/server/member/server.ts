@@ -1,11 +1,11 @@
 /**
- * The front of a member: etcd's services and HTTP on the client ports, over one replica.
+ * A member's client-facing server. It serves etcd's gRPC services and the HTTP routes for one replica.
  *
- *     socket ─▶ shared port ─┬▶ front door ─▶ gate ─▶ services ─▶ replica
- *                            └▶ HTTP: health, metrics, version; JSON gateway ─▶ gate
+ *     socket ─▶ shared port ─┬▶ gRPC listener ─▶ interceptor ─▶ services ─▶ replica
+ *                            └▶ HTTP: health, metrics, version; JSON gateway ─▶ interceptor
  *
- * It promises etcd's answers, codes and texts, and that no client, slow, dead or hostile, makes memory grow without
- * bound. It must not know which engine agrees on the log, nor how it is stored.
+ * It guarantees etcd's responses, status codes and error messages, and bounded memory use even with slow, dead or
+ * malicious clients. It must not depend on the consensus engine or on how the log is stored.
  */
 import type { Address, Environment } from "../../environment.ts";
 import type { Encryption } from "../../shared/node/encryption.ts";
@@ -22,11 +22,16 @@ import { createMethods, type MethodOptions } from "./methods.ts";
 import { listen, type SharedPort } from "./shared-port.ts";
 
 export interface ServerOptions extends MethodOptions {
-  /** Calls open at once on one connection; 10,000 unless given. Clients that know HTTP/2 wait with more. */
+  /**
+   * Maximum number of concurrent calls per connection. Compliant HTTP/2 clients queue further calls. Default: 10,000.
+   */
   readonly maxConcurrentStreams?: number;
-  /** Bytes of answers that wait for one client to read them; 256 MiB unless given, above it calls are refused. */
+  /**
+   * Maximum bytes of responses buffered for one client. Above this limit, calls are refused. Default: 256 MiB, or half
+   * of the cgroup's memory limit if that is less.
+   */
   readonly maxUnreadBytes?: number;
-  /** Connections open at once on each port; 10,000 unless given, or as many as the process has file descriptors for. */
+  /** Maximum number of connections per port. Default: 10,000, or fewer if the file descriptor limit requires it. */
   readonly maxConnections?: number;
 }
 
@@ -35,40 +40,42 @@ export interface StartOptions {
   readonly environment: Environment;
   /** `http://`, `https://`, `unix://` or `unixs://`; port 0 lets the system choose. */
   readonly clientListenUrls: readonly string[];
-  /** HTTP only, for those who may see health and metrics and nothing else. */
+  /** URLs that serve only the HTTP health, version and metrics routes. */
   readonly metricsListenUrls?: readonly string[];
-  /** Of what comes to `https://` URLs. */
+  /** The TLS configuration of `https://` and `unixs://` URLs. */
   readonly encryption?: Encryption | null;
   readonly options?: ServerOptions;
-  /** Opens one more door to the same calls, for a program that is in the same process. */
+  /** Opens an additional listener that serves the same methods, for a client in the same process. */
   readonly extraListener?: (calls: CallTable) => ExtraListener;
 }
 
-/** What a door serves. */
+/** The methods that a listener serves, and their message size limit. */
 export interface CallTable {
   readonly methods: readonly Method[];
-  /** Bytes of the largest message taken from a client. */
+  /** The maximum size of a message from a client. */
   readonly maxReceiveBytes: number;
 }
 
 export interface ExtraListener {
-  /** Takes no more calls, lets those under way finish for up to `drainMs`, then ends what is left. */
+  /** Stops accepting calls, lets in-flight calls finish for up to `drainMs`, then ends the rest. */
   close(drainMs: number): Promise<void>;
 }
 
 export interface RunningServer {
-  /** As bound, in the order of the URLs. URLs that share a listener count once. */
+  /** The bound addresses, in the order of the URLs. URLs that share a listener appear once. */
   readonly addresses: readonly Address[];
   readonly metricsAddresses: readonly Address[];
-  /** Ends streams, lets calls under way finish for up to `drainMs` (default 2 s), then cuts what is left. */
+  /**
+   * Ends streams, lets in-flight calls finish for up to `drainMs` (default 2 s), then closes the remaining connections.
+   */
   close(drainMs?: number): Promise<void>;
 }
 
-/** What gRPC's framing may add to a request, as etcd counts it. */
+/** The allowance for gRPC overhead on top of the request size limit, as in etcd. */
 const GRPC_OVERHEAD_BYTES = 512 * 1024;
 const DRAIN_MS = 2_000;
 
-/** @throws QuorateError if a URL is wrong or cannot be listened on. */
+/** @throws QuorateError if a URL is invalid or its address cannot be bound */
 export async function startServer(start: StartOptions): Promise<RunningServer> {
   const { replica, environment, clientListenUrls } = start;
   const options = start.options ?? {};

@@ -1,6 +1,4 @@
-/**
- * What services are made of: the replica they speak for, and the limits they keep.
- */
+/** The dependencies and limits that all services share. */
 import type { Clock, Random } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
 import type { ProposeOptions, Replica } from "../replica/interface.ts";
@@ -10,17 +8,16 @@ import type { Audit } from "./access/audit.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
 export interface ServiceLimits {
-  /** The largest request that is taken (etcd's `--max-request-bytes`). */
+  /** Maximum size of a request (etcd's `--max-request-bytes`). */
   readonly maxRequestBytes: number;
-  /** Operations in one transaction (etcd's `--max-txn-ops`). */
+  /** Maximum number of operations in a transaction (etcd's `--max-txn-ops`). */
   readonly maxTxnOps: number;
-  /** Bytes of live data; 0: no limit (etcd's `--quota-backend-bytes`). */
+  /** Quota for live data, or 0 for no limit (etcd's `--quota-backend-bytes`). */
   readonly quotaBytes: number;
-  /** Leases shorter than this are granted this long, in seconds. */
+  /** A lease that is requested with a shorter TTL is granted this TTL instead. */
   readonly minLeaseTtlSeconds: number;
-  /** How often an idle watcher that asked for it is told how far it has come. */
+  /** Interval between progress notifications to idle watchers that request them. */
   readonly progressIntervalMs: number;
-  /** Watchers on one stream. */
   readonly maxWatchersPerStream: number;
 }
 
@@ -30,25 +27,28 @@ export interface ServiceContext {
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: ServiceLimits;
-  /** Who calls. */
+  /** Identifies callers and checks their permissions. */
   readonly access: Access;
   /** Absent without `--audit-log`. */
   readonly audit?: Audit | undefined;
-  /** Aborted when the member takes no more calls. Those that wait for other clients, as for a lock, end then. */
+  /**
+   * Aborted when the member stops accepting calls. This ends the calls that wait for other clients, such as lock
+   * requests.
+   */
   readonly stopping: AbortSignal;
 }
 
-/** What a command did. */
+/** The result of a command that succeeded. */
 export type CommandSuccess = Exclude<CommandResult, { type: "error" }>;
 
-/** Resolves when a command is carried out. */
+/** Proposes a command and resolves with its result once it is applied. Rejects if it fails. */
 export function execute(replica: Replica, command: Uint8Array, options?: ProposeOptions): Promise<CommandSuccess> {
   return new Promise((resolve, reject) => {
     replica.propose(command, (result) => (result.type === "error" ? reject(result.error) : resolve(result)), options);
   });
 }
 
-/** Resolves when this member has applied all that was committed when it was called. */
+/** Resolves when this member has applied everything that was committed at the time of the call. */
 export function linearize(replica: Replica): Promise<void> {
   return new Promise((resolve, reject) => {
     replica.linearize((error: QuorateError | null) => {

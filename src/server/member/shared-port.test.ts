@@ -24,7 +24,7 @@ async function open({ address }: SharedPort): Promise<Socket> {
   return socket;
 }
 
-test("the first bytes decide, and whoever gets the connection reads it from its beginning", async () => {
+test("the first bytes select the protocol, and the handler reads the connection from its first byte", async () => {
   const got: string[] = [];
   const taker =
     (name: string) =>
@@ -55,7 +55,7 @@ test("the first bytes decide, and whoever gets the connection reads it from its 
   ]);
 });
 
-test("a connection that says nothing, or not enough, is closed", async () => {
+test("a connection that sends too few bytes to detect its protocol is closed after the timeout", async () => {
   await withPort({ detectionTimeoutMs: 20 }, async (port) => {
     for (const prefix of ["", "PRI"]) {
       const socket = await open(port);
@@ -66,7 +66,7 @@ test("a connection that says nothing, or not enough, is closed", async () => {
   });
 });
 
-test("connections above the limit are closed, and room that becomes free is used again", async () => {
+test("connections above the limit are closed, and a new one is accepted once another has closed", async () => {
   const held: Socket[] = [];
   let turnedAway = 0;
   const options = {

@@ -1,7 +1,7 @@
 /**
- * One port for gRPC and HTTP, as etcd has it: the first bytes of a connection say which it is.
+ * Serves gRPC and HTTP on one port, as etcd does. The first bytes of a connection determine its protocol.
  *
- *     "PRI * HTTP/2.0…" ─▶ front door          anything else ─▶ HTTP server
+ *     "PRI * HTTP/2.0…" ─▶ gRPC listener          anything else ─▶ HTTP/1 server
  *
  * On a port with both http:// and https:// URLs, a TLS handshake is recognized first.
  */
@@ -12,9 +12,9 @@ import { bind } from "../../shared/node/bind.ts";
 import type { Encryption } from "../../shared/node/encryption.ts";
 import { addressText } from "../../shared/wire/urls.ts";
 
-/** What an HTTP/2 client sends first (RFC 9113 §3.4). No HTTP/1.1 method begins like this. */
+/** The HTTP/2 connection preface (RFC 9113 §3.4). No HTTP/1.1 method starts with the same bytes. */
 const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
-/** So much of it decides. */
+/** The number of preface bytes that are enough to detect HTTP/2. */
 const DETECTION_BYTES = 4;
 /** The first byte of a TLS handshake record. */
 const TLS_HANDSHAKE = 0x16;
@@ -29,22 +29,22 @@ export interface SharedPortOptions {
   readonly allowsPlaintext?: boolean;
   /** Sets SO_REUSEPORT. */
   readonly reusePort?: boolean;
-  /** Connections open at once on this port; more are closed at once. */
+  /** Maximum number of open connections on this port. Further connections are closed immediately. */
   readonly maxConnections: number;
-  /** One more was closed for that. */
+  /** Called for each connection that is closed because of `maxConnections`. */
   readonly onConnectionRejected?: () => void;
-  /** A connection that has not said by then what it is, is closed; 10 s unless given. */
+  /** A connection is closed if it is idle for this long before its protocol is detected. Default: 10 s. */
   readonly detectionTimeoutMs?: number;
 }
 
 export interface SharedPort {
-  /** As bound: with the port chosen, if 0 was asked for. */
+  /** The bound address. If port 0 was requested, it has the port that the system chose. */
   readonly address: Address;
-  /** Takes no more connections. Those there are belong to whom they were handed. */
+  /** Stops accepting connections. Those already passed to `http1` or `http2` must be closed by their new owner. */
   close(): Promise<void>;
 }
 
-/** @throws QuorateError if the address cannot be listened on: it names the address and why. */
+/** @throws QuorateError with the address and the reason, if the address cannot be bound */
 export async function listen(address: Address, options: SharedPortOptions): Promise<SharedPort> {
   const undecided = new Set<Socket>();
   const settings = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };

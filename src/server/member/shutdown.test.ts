@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { shutDown } from "./shutdown.ts";
 
-test("a replica whose snapshot waits for a full disk can stop: the storage gives it up before it is closed", async () => {
+test("shutdown completes if a snapshot is blocked on a full disk, because the storage is finished while the replica stops", async () => {
   const steps: string[] = [];
   const givenUp = Promise.withResolvers<void>();
   const step = (name: string) => async (): Promise<void> => void steps.push(name);

@@ -1,4 +1,4 @@
-/** How a member ends in good order: who is told first, and who must not wait for whom. */
+/** Graceful shutdown of a member: leadership transfer, and the order in which its components stop. */
 import type { Clock, Logger } from "../../environment.ts";
 import type { PeerTransport } from "../peers/links.ts";
 import type { Storage } from "../persistence/storage.ts";
@@ -15,7 +15,9 @@ interface MemberComponents {
   readonly storage: Pick<Storage, "finish" | "close">;
 }
 
-/** Lets another member take over first if this one leads, so that nobody has to notice its absence. */
+/**
+ * If this member is the leader, transfers leadership so that the cluster does not have to wait for an election timeout.
+ */
 export async function transferLeadershipIfLeader(
   replica: Pick<GroupReplica, "status" | "transferLeadership">,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
@@ -37,8 +39,9 @@ export async function shutDown({ server, replica, transport, storage }: MemberCo
 }
 
 /**
- * From the call on the replica writes nothing more to the log. It waits for snapshots under way, which wait for the log,
- * which on a full disk waits until it is told that this is the end: so both are told at once.
+ * Stops the replica, which writes nothing to the log after this call. The replica waits for snapshots in progress, and
+ * those wait for the log. On a full disk the log is blocked until `storage.finish` is called, so both calls must run
+ * concurrently.
  */
 export async function stopReplica(
   replica: Pick<GroupReplica, "stop">,

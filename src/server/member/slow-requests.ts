@@ -2,7 +2,7 @@
 import type { Clock, Logger } from "../../environment.ts";
 import type { Method } from "./grpc-listener.ts";
 
-/** These wait for other clients, so their duration says nothing about the member. */
+/** These methods wait for other clients, so a long duration does not indicate a slow member. */
 const BLOCKING: ReadonlySet<string> = new Set(["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"]);
 
 /** Returns the method itself if the threshold is 0. */

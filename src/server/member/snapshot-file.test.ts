@@ -43,7 +43,7 @@ test("size, digest and remaining bytes are right at a piece boundary, and for a 
   }
 });
 
-test("writes and compactions during the download do not change it", () => {
+test("writes and compactions during the download do not change the snapshot", () => {
   const keyspace = new Keyspace();
   for (let i = 0; i < 30; i++) put(keyspace, `k${i % 10}`, String(i).repeat(30_000));
   const history = (of: Keyspace): unknown =>

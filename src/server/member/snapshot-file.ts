@@ -91,7 +91,10 @@ export function* snapshotPieces(
   yield { blob: hash.digest(), remaining: 0 };
 }
 
-/** Omits what belongs to this cluster. With its token secret, any reader of the file could log in to it as root. */
+/**
+ * Removes the state that is specific to this cluster, and replaces the token secret. With the real secret, any reader
+ * of the file could log in to the cluster as root.
+ */
 function toPortableState({ auth }: ImageState): ImageState {
   return {
     members: [],

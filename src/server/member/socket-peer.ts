@@ -10,6 +10,6 @@ export function peerOf(socket: Socket | TLSSocket): CallPeer {
   if (!(isEncrypted && socket.authorized)) return { address, commonName: null, isEncrypted };
   // The certificate is null on a closed socket, and empty in a resumed session that had none.
   const names: string | string[] | undefined = socket.getPeerCertificate()?.subject?.CN;
-  // Of several common names, Go uses the last.
+  // If there are several common names, use the last one, as Go does.
   return { address, commonName: (Array.isArray(names) ? names.at(-1) : names) || null, isEncrypted };
 }

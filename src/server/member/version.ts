@@ -1,13 +1,11 @@
-/**
- * Versions by which clients know us.
- */
+/** The version numbers that a member reports to clients. */
 
 /**
  * The etcd release that the conformance tests compare with. Clients depend on it: kube-apiserver requests watch progress
  * only from 3.5.13 on, and kubeadm refuses an external etcd below 3.5.24.
  */
 export const ETCD_VERSION = "3.7.4";
-/** What that release reports as its cluster version and storage version. */
+/** The cluster version and storage version that this etcd release reports. */
 export const ETCD_CLUSTER_VERSION = "3.7.0";
 
 /** Defined by the build, because an application's bundle has no package.json of ours to read. */

@@ -1,6 +1,7 @@
 /**
- * Who calls, and whether the call is for them at all. What they may do with keys is judged where the keys are: a command in
- * the log, by the state that it meets there (`server/state-machine/auth/permit.ts`), a read with the state that it reads.
+ * Identifies the caller and checks whether it may use a method. Key permissions are checked later, against the state
+ * that the operation runs on: a command when it is applied (`server/state-machine/auth/permit.ts`), and a read when it
+ * is served.
  *
  * `REQUIRED` follows etcd 3.7; `test/conformance/permissions.test.ts` compares every method with it.
  */
@@ -55,7 +56,7 @@ const NO_CATCH_UP: ReadonlySet<string> = new Set([
   "/etcdserverpb.Cluster/MemberList",
   ...["Status", "Hash", "HashKV", "Defragment"].map((name) => `/etcdserverpb.Maintenance/${name}`),
 ]);
-/** Their log entries name no user, so nothing checks them at apply time. */
+/** The log entries of these methods name no user, so permissions cannot be checked at apply time. */
 const MEMBERSHIP_CHANGES: ReadonlySet<string> = new Set(
   ["MemberAdd", "MemberRemove", "MemberPromote"].map((name) => `/etcdserverpb.Cluster/${name}`),
 );
@@ -101,12 +102,12 @@ export class Access {
   }
 
   /**
-   * Whether this member must catch up with the cluster, and `check` again, before it serves a unary call. A log entry
-   * names its user but not the token, so only this member can notice that the token has ended.
+   * Returns true if this member must catch up with the cluster, and run `check` again, before it serves a unary call. A
+   * log entry names its user but not the token, so only this member can detect that the token has been revoked.
    */
   needsCatchUp(path: string, request: Uint8Array, call: Call): boolean {
     const replica = this.#replica;
-    // A follower may not have heard that authentication was enabled.
+    // A follower may not have applied the entry that enabled authentication yet.
     if (!replica.auth.isEnabled) return MEMBERSHIP_CHANGES.has(path) && replica.status().engine.role !== "leader";
     const required = REQUIRED.get(path);
     if (required === "nothing" || NO_CATCH_UP.has(path)) return false;
@@ -148,9 +149,12 @@ export class Access {
   }
 }
 
-/** For whom a call is. While authentication is off nobody is asked for a name, and everybody may do everything. */
+/**
+ * The identity on whose behalf a call runs. While authentication is disabled, callers are anonymous and have every
+ * permission.
+ */
 export class Caller {
-  /** Null: nobody has logged in, or need have. */
+  /** Null if the caller is not logged in, or if authentication is disabled. */
   readonly principal: Principal;
   readonly #replica: Replica;
   readonly #claims: Claims | undefined;
@@ -177,19 +181,19 @@ export class Caller {
     throw this.#tokenRevision === 0 ? etcdErrors.userEmpty() : etcdErrors.authOldRevision();
   }
 
-  /** The same, but only if using the lease involves key permissions. */
+  /** Like `requireCurrentLogin`, but only if the lease has keys attached and the caller is not an administrator. */
   requireCurrentLoginForLease(id: LeaseId): void {
     if (this.#tokenRevision === undefined || isAdministrator(this.#replica.auth, this.principal)) return;
     const [attached] = this.#replica.keyspace.leases.keys(id);
     if (attached !== undefined) this.requireCurrentLogin();
   }
 
-  /** A command that the caller answers for. */
+  /** Adds the caller's name to a command, so that its permissions can be checked at apply time. */
   sign(command: Uint8Array): Uint8Array {
     return signed(this.principal, command);
   }
 
-  /** @throws QuorateError unless it may see all of these keys now */
+  /** @throws QuorateError unless the caller currently has read permission for the whole range */
   checkRead(key: ByteString, rangeEnd: ByteString): void {
     if (!this.#replica.auth.isEnabled) return;
     this.checkTxn({ compare: [], success: [{ type: "range", request: rangeRequest(key, { rangeEnd }) }], failure: [] });
@@ -203,12 +207,16 @@ export class Caller {
     for (const key of keyspace.leases.keys(id)) this.checkRead(key, "");
   }
 
-  /** @throws QuorateError unless it may do all of this now */
+  /** @throws QuorateError unless the caller currently has permission for every part of the transaction */
   checkTxn(request: TxnRequest): void {
     this.checkCommand({ type: "txn", request });
   }
 
-  /** @throws QuorateError unless it may do this now. A token that has merely expired since the call began still counts. */
+  /**
+   * Checks the caller's current permissions. A token that expired after the call began is accepted, but a revoked one
+   * is not.
+   * @throws QuorateError unless the caller may run the command
+   */
   checkCommand(command: Command): void {
     const { auth, keyspace } = this.#replica;
     if (auth.isEnabled && this.#claims !== undefined && isRevoked(auth, this.#claims))

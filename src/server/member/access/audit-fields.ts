@@ -1,4 +1,7 @@
-/** What the audit log records of each request. Fields are listed one by one, so values and secrets cannot get in. */
+/**
+ * Selects the fields of each request that the audit log records. They are listed explicitly, so that values and secrets
+ * are never logged.
+ */
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
@@ -87,7 +90,7 @@ const RESPONSES: Readonly<Record<string, Describe>> = {
   MemberAdd: decoded(cluster.MemberAddResponseSchema, ({ member }) => (member ? memberId(member) : {})),
 };
 
-/** @param isRejected the request is known to have had no effect */
+/** @param isRejected whether the request is known to have had no effect */
 export function requestFields(operation: string, request: Uint8Array, isRejected: boolean): AuditFields {
   try {
     if (operation !== "Txn") return REQUESTS[operation]?.(request) ?? {};
@@ -137,7 +140,7 @@ function* txnKeys(txn: TxnRequest, outerBranch?: string): Generator<AuditFields>
 
 const TXN_OPERATIONS = { range: "Range", put: "Put", deleteRange: "DeleteRange" } as const;
 
-/** Skips the results, which can be large. */
+/** Reads a transaction's outcome from its response without decoding the results, which can be large. */
 function hasSucceeded(response: Uint8Array): boolean {
   const reader = new Reader(response, "response");
   while (reader.position < reader.length) {

@@ -138,7 +138,7 @@ export class AuditFile {
     this.#written = 0;
   }
 
-  /** Reopens the path if it was renamed or deleted. True if that happened or the file was truncated. */
+  /** Reopens the path if the file was renamed or deleted. Returns true in that case, or if the file was truncated. */
   async #followRotation(): Promise<boolean> {
     const opened = await promisify(fs.fstat)(this.#fd);
     const named = await promisify(fs.stat)(this.#path).catch(() => null);

@@ -61,13 +61,13 @@ export class Audit {
       operation: operationOf(call),
       ...fields,
       verdict: error === null ? "allowed" : failure,
-      // Not the message, which may quote the request.
+      // Only the code is logged, because the message may quote the request.
       error: error?.code,
     });
   }
 
   #isDenial({ code }: QuorateError, user: string | null): boolean {
-    // These two can also refer to the user that an administrator's request names.
+    // For an administrator, these two codes can refer to the user named in the request instead of the caller.
     if (code === "USER_EMPTY" || code === "USER_NOT_FOUND") return !this.#access.isAdministrator(user);
     return DENIALS.has(code);
   }

@@ -11,7 +11,7 @@ const MAX_WAITING_BYTES = 128 * 2 ** 20;
 export class CatchUp {
   readonly #replica: Pick<Replica, "linearize">;
   readonly #maxBytes: number;
-  /** By order of arrival. */
+  /** The waiting calls, keyed by their order of arrival. */
   readonly #waiting = new Map<number, { readonly bytes: number; readonly done: Done }>();
   #oldest = 0;
   #next = 0;

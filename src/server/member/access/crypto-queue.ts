@@ -3,7 +3,7 @@
  *
  * One job runs at a time, because it shares libuv's thread pool with fsync. Source hosts are served round-robin, and so are
  * the users of a host. Among a user's jobs, the connection that has submitted the fewest goes first. A full queue rejects a job
- * of its heaviest client, so that others still get in.
+ * of its heaviest client, so that other clients are still served.
  */
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { Call } from "../grpc-listener.ts";
@@ -14,7 +14,7 @@ export type Requester = Pick<Call, "peer" | "onCancel">;
 export interface CryptoTask<T> {
   /** Concurrent tasks with the same ID share one execution. */
   readonly id: string;
-  /** Null for all unknown users, so that inventing names earns no extra share. */
+  /** Null for all unknown users, so that a client cannot get a larger share of the queue by inventing names. */
   readonly user: string | null;
   readonly run: () => Promise<T>;
 }
@@ -92,7 +92,7 @@ export class CryptoQueue<T> {
     return job;
   }
 
-  /** Ties go against the job that would run last. */
+  /** Rejects one job of the host and user with the most queued jobs. On a tie, it picks the job that would run last. */
   #evict(): void {
     const lastMax = <V>(values: Iterable<V> | undefined, weight: (value: V) => number): V | undefined =>
       firstMax([...(values ?? [])].reverse(), weight);

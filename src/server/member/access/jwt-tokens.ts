@@ -1,6 +1,6 @@
 /**
  * JSON Web Tokens with etcd's claims: `username`, `revision` and `exp`. A further claim, `login`, ties a token to the
- * user's password hash and the cluster's secret, so that it ends with them as a simple token does.
+ * user's password hash and the cluster's secret, so that changing either revokes it, as with a simple token.
  *
  * Verification is asynchronous and the services are not. The interceptor therefore holds a call until its token is verified,
  * and later calls with that token hit the cache. Calls with the same token keep their order.
@@ -72,7 +72,7 @@ export class JwtTokens implements Tokens {
     return (issued as Verified).token;
   }
 
-  /** Binds cached claims to the call. False if its token has to go through `verify` first. */
+  /** Binds cached claims to the call. Returns false if its token has to go through `verify` first. */
   bindCached(call: Call): boolean {
     const token = tokenOf(call);
     if (token === "") return true;
@@ -86,7 +86,7 @@ export class JwtTokens implements Tokens {
     const token = tokenOf(call);
     const resolve = (claims: Verified | null): void => {
       if (claims !== null) {
-        // Cached only now, so that no later call overtakes those that waited.
+        // The claims are cached only at this point, so that a later call cannot overtake the calls that waited.
         this.#verified.set(token, claims);
         this.#byCall.set(call, claims);
       }

@@ -55,7 +55,7 @@ test("a full queue is bypassed only by a host that has presented the password be
   const wrong = Array.from({ length: 100 }, (_, n) => passwords.isValid("ann", `wrong ${n}`, hashed, busy));
   await assert.rejects(passwords.isValid("ann", "right", hashed, busy), { code: "TOO_MANY_REQUESTS" });
   assert.equal(await passwords.isValid("ann", "right", hashed, from("a:2")), true);
-  // Even the first is still pending, so the login above did not wait for it.
+  // Even the first queued job is still pending, so the login above did not wait for the queue.
   for (const cancel of cancels) cancel();
   await Promise.all(wrong.map((login) => assert.rejects(login, /canceled/)));
 });

@@ -1,4 +1,4 @@
-/** A token that has ended is refused on every path, also by a member that has not applied the change yet. */
+/** A revoked token is refused on every path, even by a member that has not applied the revocation yet. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -33,7 +33,7 @@ function apply({ replica }: UsersHarness, ...changes: AuthChange[]): void {
   for (const change of changes) assert.equal(replica.apply(clusterCommand({ type: "auth", change })).type, "done");
 }
 
-/** The member applies the changes only when it next catches up. */
+/** Simulates a lagging member, which applies the changes only when it next catches up. */
 function lagBehind(harness: UsersHarness, ...changes: AuthChange[]): void {
   const { replica } = harness;
   const linearize = replica.linearize.bind(replica);
@@ -110,7 +110,7 @@ for (const type of ["simple", "jwt"]) {
     }));
 
   for (const [ending, changes] of Object.entries(ENDINGS)) {
-    test(`${ending} ends a ${type} token and its watches`, (t) =>
+    test(`${ending} revokes a ${type} token and ends its watches`, (t) =>
       withUsers(optionsOf(t, type), async (harness) => {
         apply(harness, { operation: Op.userGrantRole, user: "ann", role: "root" });
         const next = await watching(harness);
@@ -128,7 +128,7 @@ for (const type of ["simple", "jwt"]) {
       }));
   }
 
-  test(`a watch outlives its ${type} token's expiry and unrelated changes, but not its permission`, (t) =>
+  test(`a watch survives its ${type} token's expiry and unrelated changes, but ends when its permission is revoked`, (t) =>
     withUsers(optionsOf(t, type), async (harness) => {
       const next = await watching(harness);
       harness.clock.wallClock = (): number => 2 ** 42;

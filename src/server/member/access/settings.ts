@@ -28,7 +28,7 @@ const KEY_TYPES: ReadonlyMap<string, string> = new Map([
   ["EdDSA", "ed25519"],
 ]);
 
-/** Everything in these options that would keep a member from starting. Creates no file. */
+/** Returns every problem in these options that would prevent a member from starting. Creates no file. */
 export function authProblems({ authToken, auditLog, dataDir }: AuthOptions): string[] {
   const problems: string[] = [];
   parseAuthToken(authToken, problems);

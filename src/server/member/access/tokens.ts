@@ -8,14 +8,14 @@ export interface Claims {
   readonly user: string;
   /** The auth revision at which the token was issued. Absent if the token outlives changes to users and roles. */
   readonly revision?: number;
-  /** What the user logged in with. Absent in a JWT that was issued elsewhere. */
+  /** The credentials with which the user logged in. Absent in a JWT that was issued elsewhere. */
   readonly login?: Login;
 }
 
-/** A login ends with a password change, the user's deletion, or a new secret. */
+/** A login is revoked by a password change, the user's deletion, or a new secret. */
 export interface Login {
   readonly secret: string;
-  /** Hashed. */
+  /** The password hash. */
   readonly password: string | null;
 }
 
@@ -40,7 +40,7 @@ export interface Tokens {
   claimsOf(auth: AuthRegistry, token: string, call: Call): Claims | null;
 }
 
-/** An empty `--auth-token`: only certificates identify users. */
+/** Used if `--auth-token` is empty. Only certificates identify users in that case. */
 export const NO_TOKENS: Tokens = {
   issue: () => Promise.reject(etcdErrors.authFailed()),
   claimsOf: () => null,

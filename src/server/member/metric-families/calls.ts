@@ -1,4 +1,4 @@
-/** Client calls. Each method has a meter with plain numbers, so that a request needs no label look-up. */
+/** Metrics of client calls. Each method has a meter with plain counters, so that a request needs no label lookup. */
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus } from "../../../errors.ts";
 import type { Call, Method } from "../grpc-listener.ts";
@@ -20,7 +20,7 @@ export interface CallMeter {
   handled(status: GrpcStatus, startedAt: number): void;
 }
 
-/** Call it once for each method. */
+/** Creates the meter of a method. Call it once per method. */
 export type MeterFactory = (path: string, kind: Method["kind"]) => CallMeter;
 
 /** gRPC status codes as their Go names, which is how etcd labels them. */

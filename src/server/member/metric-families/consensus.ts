@@ -1,4 +1,4 @@
-/** Leadership, proposals, linearizable reads and the member's identity. */
+/** Metrics for leadership, proposals, linearizable reads and the member's identity. */
 import type { Replica } from "../../replica/interface.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import type { Metrics } from "../metrics.ts";
@@ -14,7 +14,7 @@ export function addConsensusMetrics(metrics: Metrics, replica: Replica, view: Cl
     "Number of leader changes seen by this member.",
     () => counters.leaderChanges,
   );
-  // As in etcd, an index since the cluster began, not a count since this process did.
+  // As in etcd, the value is a log index, so it does not reset when the process restarts.
   metrics.gauge(
     "etcd_server_proposals_committed_total",
     "Index of the last committed entry.",

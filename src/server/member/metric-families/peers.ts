@@ -1,4 +1,4 @@
-/** Traffic between members. Label values are member IDs in hexadecimal. */
+/** Metrics for traffic between members. Label values are member IDs in hexadecimal. */
 import type { Clock, MemberId } from "../../../environment.ts";
 import type { PeerCounters, SnapshotDirection } from "../../replica/counters.ts";
 import type { Replica } from "../../replica/interface.ts";

@@ -1,4 +1,7 @@
-/** Resource use of the process. Metrics that come from `/proc` have no samples on other systems. */
+/**
+ * Metrics for the resource usage of the process. Those that are read from `/proc` have no samples on systems without
+ * it.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import type { Metrics } from "../metrics.ts";
 
@@ -46,7 +49,7 @@ export function addProcessMetrics(metrics: Metrics): void {
   );
 }
 
-/** The words after `prefix`, for each line that starts with it. */
+/** Returns the whitespace-separated fields after `prefix`, for each line of the file that starts with it. */
 function rows(file: string, prefix: string): string[][] {
   const lines = readFileSync(`/proc/self/${file}`, "utf8").split("\n");
   return lines.filter((line) => line.startsWith(prefix)).map((line) => line.slice(prefix.length).trim().split(/\s+/));

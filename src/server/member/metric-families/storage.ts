@@ -1,4 +1,4 @@
-/** Keys, leases, watchers, the log and snapshots. */
+/** Metrics for keys, leases, watchers, the log and snapshots. */
 import type { ReplicaCounters, Sample } from "../../replica/counters.ts";
 import type { Replica } from "../../replica/interface.ts";
 import { CommandKind } from "../../state-machine/command.ts";
@@ -55,8 +55,8 @@ export function addStorageMetrics(metrics: Metrics, replica: Replica, openStream
     "Revision of the last compaction, or -1 if there was none.",
     () => replica.keyspace.compactRevision,
   );
-  // Alerts compare the two with each other, and with the quota, which counts live data: with history in the first one
-  // they would ask for a defragmentation that there is nothing for.
+  // Both size metrics report live data only. Alerting rules compare them with each other and with the quota, which
+  // counts live data. If the total included history, those rules would call for a defragmentation that frees nothing.
   metrics.gauge("etcd_mvcc_db_total_size_in_bytes", "Size of live data in bytes.", () => replica.status().liveBytes);
   metrics.gauge(
     "etcd_mvcc_db_total_size_in_use_in_bytes",

@@ -5,19 +5,22 @@
 import type { EntryKind, Position } from "../../consensus/engine.ts";
 
 export interface Candidate extends Position {
-  /** Null if only the position is known. */
+  /** Null if only the entry's position is known. */
   readonly kind: EntryKind | null;
   readonly data: Uint8Array | null;
   /** Whether `data` matches its checksum. */
   readonly isIntact: boolean;
-  /** As `EngineKind.acceptedEpochs`. */
+  /**
+   * The epoch in which the entry was accepted (see `EngineKind.acceptedEpochs`). Infinity if it is known to be
+   * committed.
+   */
   readonly rank: number;
 }
 
 export class Candidates {
-  /** The snapshot that the log continues. Entries up to it are ignored. */
+  /** The position of the snapshot that precedes the log. Entries up to this position are ignored. */
   readonly base: Position;
-  /** Different entries at each index. */
+  /** The distinct candidates for each log index. */
   readonly #byIndex = new Map<number, Candidate[]>();
 
   constructor(base: Position) {
@@ -47,7 +50,9 @@ export class Candidates {
     this.add({ index, epoch, kind: null, data: null, isIntact: false, rank: Number.POSITIVE_INFINITY });
   }
 
-  /** The best candidates by ascending index, without the indexes that have none. Call it once. */
+  /**
+   * Returns the best candidate for each index in ascending order, skipping indexes that have none. Call it only once.
+   */
   choose(): Candidate[] {
     const slots = [...this.#byIndex]
       .sort(([a], [b]) => a - b)
@@ -62,7 +67,7 @@ export class Candidates {
       } else if (previous === undefined || previous.epoch <= candidate.epoch) {
         chosen.push(at++);
       } else if (previous.rank >= candidate.rank) {
-        // Epochs never decrease in a committed log, so the one with the lower rank was not committed.
+        // Epochs never decrease in a committed log, so the candidate with the lower rank was not committed.
         slots[at]?.shift();
       } else {
         slots[previousAt]?.shift();

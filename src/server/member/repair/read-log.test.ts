@@ -25,10 +25,10 @@ function intactIndexes(parts: readonly SalvagedRecord[]): number[] {
   return candidates.choose().flatMap(({ index, isIntact }) => (isIntact ? [index] : []));
 }
 
-test("Multi-Paxos entries after a hole count only from a snapshot that covers the hole", () => {
+test("Multi-Paxos entries after a hole become candidates only once a snapshot covers the hole", () => {
   const withHole = [entry(1), entry(2, EntryKind.hole), entry(3), entry(4), entry(5)];
   assert.deepEqual(intactIndexes(withHole), [1]);
-  // What an acceptor writes when it receives a snapshot at a position that its log holds.
+  // The records that an acceptor writes when it receives a snapshot for a position that is already in its log.
   const installed = [record(RecordType.snapshot, ResetKind.keep, 4), record(RecordType.truncate, 0, 5), entry(5)];
   assert.deepEqual(intactIndexes([...withHole, ...installed, entry(6)]), [1, 5, 6]);
 });

@@ -1,8 +1,9 @@
 /**
- * Turns what is readable of one member's log into candidates for each index. See docs/internals/repair.md.
+ * Converts the readable records of one member's log into candidate entries for each index. See
+ * docs/internals/repair.md.
  *
- * Damage can hide a truncation, so the log is read as fragments: runs of records with nothing unknown between them.
- * Each fragment is a part of the log as it once was, and is ranked with the engine state of that time.
+ * Damage can hide a truncation, so the log is read as fragments: runs of records with no unreadable gap between them.
+ * Each fragment is part of some earlier state of the log, and is ranked using the engine state of that time.
  */
 import { EntryKind, type Position } from "../../consensus/engine.ts";
 import type { EngineKind } from "../../consensus/engines.ts";
@@ -13,7 +14,7 @@ import { createSlabs } from "../../persistence/slab.ts";
 import { GROUP } from "../member-options.ts";
 import type { Candidate, Candidates } from "./candidates.ts";
 
-/** A shorter range holds one record at most, and no command. */
+/** A lost range that is shorter than this holds at most one record, which cannot be a command. */
 const MIN_COMMAND_RECORD_BYTES = 72;
 
 export interface Damage {
@@ -35,7 +36,7 @@ export class LogReader {
   /** The current fragment: consecutive entries, and the engine state after them. */
   #entries: Omit<Candidate, "rank">[] = [];
   #state: Uint8Array | null = null;
-  /** Multi-Paxos does not acknowledge entries after a hole. */
+  /** The index of the fragment's first hole, or Infinity. Multi-Paxos does not acknowledge entries after a hole. */
   #firstHole = Number.POSITIVE_INFINITY;
   #isUntrusted = false;
   #isEndKnown = true;
@@ -46,7 +47,7 @@ export class LogReader {
     this.#candidates = candidates;
   }
 
-  /** Segments must come oldest first. */
+  /** Reads one segment. Segments must be passed oldest first. */
   read({ path, header, parts }: SalvagedSegment): void {
     const { sequence, offset } = this.#readUpTo;
     if (header === null) this.#damage.push({ path, description: "the header is damaged" });
@@ -62,7 +63,7 @@ export class LogReader {
   /** @param hasSetAsideFiles whether the directory has snapshots that were set aside */
   finish(hasSetAsideFiles: boolean): LogFindings {
     this.#endFragment();
-    // An earlier start found a loss and left no trace of it, as version 0.1.0 does.
+    // An earlier start detected data loss but kept no evidence of it, as version 0.1.0 does.
     const isUnexplained = this.#isUntrusted && this.#damage.length === 0 && !hasSetAsideFiles;
     return { damage: this.#damage, isEndKnown: this.#isEndKnown && !isUnexplained };
   }
@@ -87,7 +88,7 @@ export class LogReader {
     switch (type) {
       case RecordType.entry:
         this.#append({ index, epoch, kind: kind as EntryKind, isIntact, data: this.#dataOf(record) });
-        // Later entries show what a lost range held, unless a leader is only resending them after the loss.
+        // Later entries reveal the contents of a lost range, unless a leader was only resending them after the loss.
         if (!this.#isUntrusted) this.#isEndKnown = true;
         return;
       case RecordType.truncate:
@@ -137,7 +138,10 @@ export class LogReader {
     if (entry.kind === EntryKind.hole) this.#firstHole = Math.min(this.#firstHole, entry.index);
   }
 
-  /** Removed entries stay candidates: Multi-Paxos rewrites acknowledged ones, and the new copy may be damaged. */
+  /**
+   * Removes the fragment's entries from index `from` on. They remain candidates, because Multi-Paxos rewrites
+   * acknowledged entries and the new copy may be damaged.
+   */
   #truncate(from: number): void {
     const [first] = this.#entries;
     const last: Position | undefined = this.#entries.at(-1);

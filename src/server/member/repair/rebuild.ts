@@ -1,4 +1,4 @@
-/** Applies a salvaged log, and works out which acknowledged writes it may lack. */
+/** Applies a salvaged log, and determines which acknowledged writes may be missing from it. */
 import { EntryKind, type Position } from "../../consensus/engine.ts";
 import { decodeMembershipEntry, majority } from "../../consensus/membership.ts";
 import { decodeBatch } from "../../replica/batch.ts";
@@ -18,24 +18,29 @@ export interface MissingEntries {
 
 export interface Rebuilt {
   readonly keyspace: Keyspace;
-  /** After everything in the salvaged log. */
+  /** A position whose index and epoch are higher than those of every salvaged entry. */
   readonly next: Position;
   /** The index of the last entry that was applied. */
   readonly applied: number;
   readonly missing: readonly MissingEntries[];
   /** The revision just before the first missing entry. */
   readonly intactRevision: number;
-  /** Intact entries after the first missing one. */
+  /** The number of intact entries after the first missing entry. */
   readonly laterEntries: number;
-  /** Entries that were applied, although damage may hide that a later leader replaced them. */
+  /**
+   * Indexes of entries that were applied although a later leader may have replaced them in a damaged part of the log.
+   */
   readonly unconfirmed: readonly number[];
-  /** If too few logs are complete to rule out later writes: the voters whose logs are absent or lack their end. */
+  /** The voters whose logs are absent or incomplete. Empty if enough logs are complete to rule out later writes. */
   readonly unread: readonly Member[];
   /** Whether every acknowledged write is known to be in `keyspace`. */
   readonly isComplete: boolean;
 }
 
-/** Changes the salvaged keyspace. Stops at the first missing entry, unless `skipMissing`. */
+/**
+ * Applies the salvaged entries to the salvaged keyspace, in place. Stops at the first missing entry unless
+ * `skipMissing` is set.
+ */
 export function rebuild(salvaged: Salvaged, { skipMissing }: { readonly skipMissing: boolean }): Rebuilt {
   const { keyspace, base, entries } = salvaged;
   const missing = findMissing(salvaged);
@@ -44,7 +49,7 @@ export function rebuild(salvaged: Salvaged, { skipMissing }: { readonly skipMiss
   let applied = base.index;
   let intactRevision = keyspace.revision;
   let laterEntries = 0;
-  /** The members before the last membership change, unless it is known to be committed. */
+  /** The members before the last membership change. Empty if that change is known to be committed. */
   let formerMembers: readonly Member[] = [];
   for (const [at, entry] of entries.entries()) {
     if (!entry.isIntact) continue;
@@ -111,7 +116,10 @@ function applyEntry(keyspace: Keyspace, { kind, data }: Candidate): void {
   }
 }
 
-/** A write could be acknowledged without any complete log if the other voters are a commit quorum. */
+/**
+ * Returns the voters without a complete log if they form a commit quorum, because they could then have acknowledged a
+ * write that no complete log contains. Otherwise returns an empty array.
+ */
 function unreadVoters({ complete, engine }: Salvaged, members: readonly Member[]): Member[] {
   const voters = members.filter(({ isLearner }) => !isLearner);
   const others = voters.filter(({ id }) => !complete.has(id));

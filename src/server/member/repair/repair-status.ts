@@ -5,7 +5,10 @@ import type { Replica } from "../../replica/interface.ts";
 const FIRST_REPORT_MS = 10_000;
 const REPEAT_MS = 60_000;
 
-/** Logs that a member with damaged data still waits for its peers, and when they have repaired it. Returns a stop function. */
+/**
+ * Logs reminders while a member with damaged data waits for its peers, and a message once it is repaired. Returns a
+ * function that stops the reporting.
+ */
 export function reportUntilRepaired(replica: Replica, { clock, logger }: Environment, directory: string): () => void {
   if (!replica.status().engine.untrusted) return () => undefined;
   let timer: Scheduled;

@@ -1,6 +1,7 @@
 /**
- * Whether a member with damaged data starts and waits for its peers, or refuses to start. Only the stored membership
- * decides. Flags describe the cluster at its bootstrap, and are outdated after a membership change or a restore.
+ * Decides whether a member with damaged data starts and waits for its peers to repair it, or refuses to start. The
+ * decision uses only the stored membership. Flags describe the cluster at bootstrap, and are outdated after a
+ * membership change or a restore.
  */
 import type { Environment, MemberId } from "../../../environment.ts";
 import { QuorateError } from "../../../errors.ts";
@@ -13,7 +14,10 @@ import { readTail } from "../../persistence/tail.ts";
 import type { Replica } from "../../replica/interface.ts";
 import { GROUP } from "../member-options.ts";
 
-/** Opens a data directory, as untrusted if it is damaged and peers can repair it. @throws QuorateError as `openStorage` */
+/**
+ * Opens a data directory. If it is damaged and peers can repair it, it is opened as untrusted.
+ * @throws QuorateError the errors of `openStorage`
+ */
 export async function openRepairable(
   environment: Environment,
   directory: string,
@@ -28,7 +32,10 @@ export async function openRepairable(
   }
 }
 
-/** Keeps a copy of the answer outside the log and the snapshot, because damage can hide the membership in both. */
+/**
+ * Records whether peers can repair this member. The flag is stored outside the log and the snapshot, because damage can
+ * make the membership unreadable in both.
+ */
 export function trackRepairability(replica: Replica, storage: Storage): void {
   const record = (): void => {
     const { untrusted, membership } = replica.status().engine;
@@ -47,7 +54,7 @@ async function isRepairable({ disk }: Environment, directory: string): Promise<b
   return membership !== null && hasQuorumWithout(membership, identity.memberId);
 }
 
-/** A leader trusts a member again only when a quorum without it has confirmed the leadership. */
+/** A leader trusts a member again only after a quorum that excludes the member has confirmed its leadership. */
 function hasQuorumWithout(membership: Membership, self: MemberId): boolean {
   return hasQuorum(membership, (id) => id !== self);
 }

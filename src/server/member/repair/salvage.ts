@@ -1,4 +1,6 @@
-/** Finds the newest state that several data directories of one cluster still hold together. Changes none of them. */
+/**
+ * Recovers the newest state that can be assembled from several data directories of one cluster, without modifying them.
+ */
 import type { Disk, MemberId } from "../../../environment.ts";
 import { QuorateError } from "../../../errors.ts";
 import type { Position } from "../../consensus/engine.ts";
@@ -24,14 +26,17 @@ import { type Candidate, Candidates } from "./candidates.ts";
 import { type Damage, LogReader } from "./read-log.ts";
 
 export interface Salvaged {
-  /** Of the first directory. */
+  /** The identity stored in the first directory. */
   readonly identity: StorageIdentity;
   readonly engine: EngineChoice;
-  /** The newest usable snapshot: its state, position and file. Without one, they are empty, index 0 and null. */
+  /**
+   * The state in the newest usable snapshot, whose position and file are `base` and `snapshotPath`. Without a usable
+   * snapshot, the keyspace is empty, the index is 0 and the path is null.
+   */
   readonly keyspace: Keyspace;
   readonly base: Position;
   readonly snapshotPath: string | null;
-  /** The merged log after `base`. An index that no directory knows is left out. */
+  /** The merged log after `base`. Indexes that are found in no directory are omitted. */
   readonly entries: readonly Candidate[];
   /** Members whose logs are known up to their last entry. */
   readonly complete: ReadonlySet<MemberId>;
@@ -83,7 +88,7 @@ export async function salvage(realDisk: Disk, engines: Engines, directories: rea
   }
 }
 
-/** Returns the first source. */
+/** Checks that all sources belong to the same cluster and bootstrap, and returns the first source. */
 async function requireOneCluster(disk: Disk, sources: readonly Source[]): Promise<Source> {
   const [first] = sources;
   if (first === undefined) throw wrongDirectory("name at least one data directory");
@@ -105,7 +110,7 @@ async function requireOneCluster(disk: Disk, sources: readonly Source[]): Promis
   return first;
 }
 
-/** Newest first. */
+/** Returns the snapshots of all sources, newest first. */
 async function snapshotsOf(disk: Disk, sources: readonly Source[]): Promise<StoredSnapshot[]> {
   const all: StoredSnapshot[] = [];
   for (const { directory, identity } of sources) {

@@ -1,4 +1,4 @@
-/** Writes a rebuilt state as the data directory of a cluster of one. */
+/** Writes a rebuilt state as the data directory of a single-member cluster. */
 import { randomBytes } from "node:crypto";
 import type { Environment } from "../../../environment.ts";
 import type { StorageIdentity } from "../../persistence/storage.ts";
@@ -8,7 +8,7 @@ import { seedStorage, soleMemberState } from "../seed-storage.ts";
 import type { Rebuilt } from "./rebuild.ts";
 import type { Salvaged } from "./salvage.ts";
 
-/** For a member whose own record is lost. It is the default of `--initial-advertise-peer-urls`. */
+/** Used if the member's own membership record is lost. Equals the default of `--initial-advertise-peer-urls`. */
 const DEFAULT_PEER_URL = "http://localhost:2380";
 
 export interface RepairedMember {
@@ -17,11 +17,12 @@ export interface RepairedMember {
 }
 
 /**
- * The member keeps the ID of the first salvaged directory. It cannot rejoin the old members, because its votes may be lost.
+ * The member keeps the ID of the first salvaged directory. It cannot rejoin the old members, because its votes may be
+ * lost.
  *
- * If writes may be missing, clients must not trust what they remember. As after a snapshot restore, the cluster then gets
- * a new ID, and the revision that `safeRevision` returns.
- * @throws QuorateError as `seedStorage`
+ * If writes may be missing, clients must not trust their cached state. As after a snapshot restore, the cluster then
+ * gets a new ID, and the revision that `safeRevision` returns.
+ * @throws QuorateError the errors of `seedStorage`
  */
 export async function writeMember(
   environment: Environment,
@@ -37,7 +38,7 @@ export async function writeMember(
   const identity = isComplete ? old : { ...old, clusterId: random.uint64() || 1n };
   const alarms = keyspace.alarms.list();
   if (!isComplete) {
-    // A CORRUPT alarm rejects the next command. The seed restores the alarms.
+    // An active CORRUPT alarm would reject the revision bump. The alarms are restored from the seed state below.
     for (const alarm of alarms) keyspace.apply(clusterCommand({ type: "alarm", action: "deactivate", ...alarm }));
     const result = keyspace.apply(clusterCommand({ type: "bumpRevision", revision: safeRevision(keyspace.revision) }));
     if (result.type === "error") throw result.error;

@@ -1,4 +1,4 @@
-/** etcdserverpb.Auth: users, roles, and logging in. */
+/** etcdserverpb.Auth: users, roles and authentication. */
 import { randomBytes } from "node:crypto";
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -16,7 +16,7 @@ import { execute, linearize, type ServiceContext } from "../service-context.ts";
 export function authMethods({ replica, view, access }: ServiceContext): Method[] {
   const passwords = new Passwords();
 
-  /** A method that changes something, and answers with a header alone. */
+  /** Defines a method that proposes an auth change and responds with only a header. */
   const writeMethod = <I extends DescMessage, O extends DescMessage>(
     name: string,
     input: I,
@@ -29,7 +29,7 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
       return asResponse<O>({ header: view.wireHeader(revision) });
     });
 
-  /** A method that tells what all members agree on. */
+  /** Defines a method that performs a linearizable read. */
   const readMethod = <I extends DescMessage, O extends DescMessage>(
     name: string,
     input: I,
@@ -63,7 +63,7 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
         if (!auth.isEnabled) throw etcdErrors.authNotEnabled();
         const hashed = auth.passwordOf(name);
         const isValid = await passwords.isValid(name, password, hashed, call);
-        // It may have been changed while this was found out.
+        // The password may have changed during the asynchronous verification.
         const { auth: currentAuth } = replica.keyspace;
         if (!isValid || currentAuth.passwordOf(name) !== hashed) throw etcdErrors.authFailed();
         return { header: view.wireHeader(), token: await access.tokens.issue(currentAuth, name, call) };
@@ -93,7 +93,7 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
       wire.AuthUserChangePasswordRequestSchema,
       wire.AuthUserChangePasswordResponseSchema,
       async ({ name: user, password }, call) => {
-        // etcd then uses `hashedPassword`, or blocks the login. Hashing "" would let anyone log in.
+        // For an empty password, etcd uses `hashedPassword` or disables the login. Hashing "" would let anyone log in.
         if (password === "")
           throw invalid("the new password is empty: send it in `password`; bcrypt hashes are not supported");
         return { operation: AuthOperation.userChangePassword, user, secret: await passwords.hash(password, call) };
@@ -173,7 +173,10 @@ function invalid(message: string): QuorateError {
   return new QuorateError("INVALID_ARGUMENT", GrpcStatus.invalidArgument, message);
 }
 
-/** All answers of the service have a header, which the compiler cannot know of each. */
+/**
+ * Casts to the response type. Every response of this service has a header, but the compiler cannot infer that for a
+ * generic schema.
+ */
 function asResponse<O extends DescMessage>(response: object): MessageInitShape<O> {
   return response as MessageInitShape<O>;
 }

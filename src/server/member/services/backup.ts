@@ -1,4 +1,7 @@
-/** quoratepb.Backup: password hashes and the revision bump. Like all unlisted methods, these require the root role. */
+/**
+ * quoratepb.Backup: exports password hashes and bumps the revision. Like all methods without an explicit access rule,
+ * these require the root role.
+ */
 import { create } from "@bufbuild/protobuf";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { bumpRevision, exportState, importUser } from "../../../shared/wire/backup-methods.ts";
@@ -20,7 +23,7 @@ export function backupMethods(
   return [
     unaryMethod(exportState.path, wire.ExportRequestSchema, wire.ExportResponseSchema, async (_, call) => {
       await linearize(replica);
-      // The first check may have used outdated roles.
+      // Check access again, because the first check may have used outdated roles.
       access.check(exportState.path, null, call);
       return exportedState(replica.keyspace);
     }),
@@ -65,7 +68,10 @@ export function exportedState({ auth, members }: Keyspace): wire.ExportResponse 
   });
 }
 
-/** A member of command format 1 would stop at the entry. */
+/**
+ * Throws unless every peer supports the revision bump. A member that supports only command format 1 would stop on that
+ * entry.
+ */
 function requireBumpSupport(peers: readonly PeerReport[]): void {
   for (const { member, description } of peers) {
     const name = `member ${member.id.toString(16)} at ${member.peerUrls.join(",")}`;

@@ -80,7 +80,7 @@ test("members are listed, added, promoted, updated and removed; headers carry no
   );
 });
 
-test("wrong member requests have etcd's codes and texts", async () => {
+test("invalid member requests fail with etcd's status codes and messages", async () => {
   await withServer(
     async ({ client, replica }) => {
       const bad = { code: 3, details: "etcdserver: given member URLs are invalid" };

@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.Cluster: who belongs to it. Whether a change is safe is for the leader to judge (`server/replica/`); here it is
- * only seen whether it makes sense as a request.
+ * etcdserverpb.Cluster: membership management. This service only validates requests. The leader decides whether a
+ * change is safe (`server/replica/`).
  */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
@@ -27,7 +27,7 @@ import { execute, linearize, type ServiceContext } from "../service-context.ts";
 const MEMBER_LIST = "/etcdserverpb.Cluster/MemberList";
 
 export function clusterMethods({ replica, view, access }: ServiceContext): Method[] {
-  // etcd leaves the revision out: membership is not part of the keyspace's history.
+  // etcd omits the revision, because membership is not part of the keyspace's history.
   const header = (): ReturnType<typeof view.wireHeader> => view.wireHeader(0);
   return [
     unaryMethod(
@@ -67,9 +67,10 @@ export function clusterMethods({ replica, view, access }: ServiceContext): Metho
     ),
     unaryMethod(MEMBER_LIST, MemberListRequestSchema, MemberListResponseSchema, async ({ linearizable }, call) => {
       if (linearizable) await linearize(replica);
-      // The first check may have used outdated users.
+      // Check access again, because the first check may have used outdated users.
       access.check(MEMBER_LIST, null, call);
-      // Whoever adds a second member is told of it here, before that one runs and the addition can be committed.
+      // The list includes a pending addition. Adding a second member cannot commit until that member runs, but the
+      // caller must already see it.
       return { header: header(), members: replica.expectedMembers().map(wireMember) };
     }),
     unaryMethod(
@@ -88,7 +89,7 @@ function wireMember({ id, name, peerUrls, clientUrls, isLearner }: Member): Mess
   return { ID: id, name, peerURLs: [...peerUrls], clientURLs: [...clientUrls], isLearner };
 }
 
-/** At least one, each `http://host:port` without a path. */
+/** Requires at least one URL. Each must be `http(s)://host:port` without a path, or a Unix socket URL. */
 function checkUrls(urls: readonly string[]): void {
   if (urls.length === 0 || !urls.every(isMemberUrl)) throw etcdErrors.badMemberUrls();
 }

@@ -1,4 +1,7 @@
-/** Maintenance.Downgrade, which Quorate does not have. Invalid requests get etcd's errors, and valid ones an explanation. */
+/**
+ * Stub for Maintenance.Downgrade, which Quorate does not support. Invalid requests get etcd's errors, and valid
+ * requests get an UNIMPLEMENTED error with an explanation.
+ */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import {
   DowngradeRequest_DowngradeAction as Action,

@@ -1,4 +1,4 @@
-/** v3electionpb.Election: who leads, for clients that have no library for it. */
+/** v3electionpb.Election: server-side leader election, for clients whose library does not implement it. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { byteString, bytesOf } from "../../../shared/wire/byte-string.ts";
@@ -36,7 +36,10 @@ export function electionMethods(context: ServiceContext, space: QuotaGuard): Met
     },
   });
 
-  /** Sends who leads, and each later leader or proclamation; those that were over before they could be sent are left out. */
+  /**
+   * Streams the current leader, then each new leader or proclaimed value. Values that are superseded before they can be
+   * sent are skipped.
+   */
   const observe = (queue: WaitQueue, call: StreamCall): void => {
     let lastSentRevision = 0;
     const sendIfChanged = (): void => {
@@ -118,7 +121,7 @@ function parseLeaderKey(leader: LeaderKey | undefined): {
   return { name: leader.name, key: byteString(leader.key), revision: Number(leader.rev) };
 }
 
-/** etcd hands on what its library says, without a status of its own. */
+/** etcd passes on the errors of its concurrency library without a gRPC status, so clients see UNKNOWN. */
 function electionError(text: string): QuorateError {
   return new QuorateError("UNKNOWN", GrpcStatus.unknown, text);
 }

@@ -1,5 +1,6 @@
 /**
- * grpc.health.v1.Health: this member serves while it knows a leader. Only the server as a whole, "", is known by name.
+ * grpc.health.v1.Health: the status is SERVING while this member knows a leader. The only known service name is "",
+ * which means the whole server.
  */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import {

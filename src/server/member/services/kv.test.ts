@@ -39,7 +39,7 @@ function put(client: TestClient, key: string, value: string): Promise<unknown> {
   return client.call(PUT, PutRequestSchema, PutResponseSchema, { key: bytes(key), value: bytes(value) });
 }
 
-test("a put, a range, a delete: values, counts, revisions, headers", async () => {
+test("put, range and delete return the expected values, counts, revisions and headers", async () => {
   await withServer(async ({ client, replica }) => {
     const first = await client.call(PUT, PutRequestSchema, PutResponseSchema, { key: bytes("a"), value: bytes("1") });
     assert.deepEqual(
@@ -83,14 +83,14 @@ test("a put, a range, a delete: values, counts, revisions, headers", async () =>
 test("a write's bytes reach the log as the client sent them", async () => {
   await withServer(async ({ client, replica }) => {
     const request = create(PutRequestSchema, { key: bytes("k"), value: bytes("v"), prevKv: true });
-    // A field of a later version must survive, too.
+    // An unknown field from a newer protocol version must be preserved too.
     const sent = Uint8Array.from([...toBinary(PutRequestSchema, request), 0xf8, 0x01, 0x2a]);
     await client.raw(PUT, sent);
     assert.deepEqual([...(replica.proposed[0] ?? [])], [1, ...sent]);
   });
 });
 
-test("linearizable reads wait for the replica, serializable ones and transactions made of them do not", async () => {
+test("linearizable reads wait for the replica; serializable reads and transactions of only serializable reads do not", async () => {
   await withServer(async ({ client, replica }) => {
     await client.call(RANGE, RangeRequestSchema, RangeResponseSchema, { key: bytes("a") });
     assert.equal(replica.reads, 1);
@@ -109,7 +109,7 @@ test("linearizable reads wait for the replica, serializable ones and transaction
   });
 });
 
-test("a transaction compares, and writes with one revision", async () => {
+test("a transaction evaluates its comparison and applies all writes at one revision", async () => {
   await withServer(async ({ client }) => {
     await put(client, "a", "1");
     const response = await client.call(TXN, TxnRequestSchema, TxnResponseSchema, {
@@ -131,7 +131,7 @@ test("a transaction compares, and writes with one revision", async () => {
   });
 });
 
-test("errors have etcd's codes and texts", async () => {
+test("errors have etcd's status codes and messages", async () => {
   await withServer(
     async ({ client, replica }) => {
       const failures = {
@@ -185,7 +185,7 @@ test("errors have etcd's codes and texts", async () => {
   );
 });
 
-test("bytes that are no message are refused, and so is what is far too large to be read", async () => {
+test("rejects a malformed message and a message above the receive limit", async () => {
   await withServer(
     async ({ client }) => {
       const malformed = await client.raw(PUT, Uint8Array.of(0x0a, 0x7f, 0x00));
@@ -200,7 +200,7 @@ test("bytes that are no message are refused, and so is what is far too large to 
   );
 });
 
-test("over the quota, writes are refused and the alarm is raised, once; reads and deletes go on", async () => {
+test("over the quota, puts are rejected and the alarm is raised once, while reads and deletes still succeed", async () => {
   await withServer(
     async ({ client, replica }) => {
       const value = new Uint8Array(600);
@@ -230,7 +230,7 @@ test("over the quota, writes are refused and the alarm is raised, once; reads an
   );
 });
 
-test("a range stream comes in pieces of one revision, and only the last has header, count and more", async () => {
+test("RangeStream sends chunks of one revision, and only the last chunk has header, count and more", async () => {
   await withServer(async ({ client, replica }) => {
     const value = "v".repeat(10_000);
     for (let n = 0; n < 100; n++) {
@@ -270,7 +270,7 @@ test("a range stream comes in pieces of one revision, and only the last has head
   });
 });
 
-test("large answers are no more than wait for the client, however many it asks for at once", async () => {
+test("concurrent large reads all succeed although their total size exceeds maxUnreadBytes", async () => {
   await withServer(
     async ({ client }) => {
       await put(client, "large", "x".repeat(1 << 20));
@@ -282,7 +282,7 @@ test("large answers are no more than wait for the client, however many it asks f
   );
 });
 
-/** Asks a server's KV/Range, and has the answers made when it says so. */
+/** Calls the KV/Range handler directly, and lets the test decide when work in the fair queue runs. */
 class RangeCaller {
   readonly outcomes: (string | null)[] = [];
   readonly queued: (() => void)[] = [];
@@ -324,7 +324,7 @@ class RangeCaller {
   }
 }
 
-test("a small value does not wait for its client's turn, and a large one is of the revision at which it was found", () => {
+test("a small read bypasses the fair queue; a queued large read returns the value from before later writes", () => {
   const caller = new RangeCaller();
   const write = (key: string, length: number): void => {
     const value = "x".repeat(length);
@@ -342,7 +342,7 @@ test("a small value does not wait for its client's turn, and a large one is of t
   assert.deepEqual(caller.outcomes, ["100000 at 3", "100001,10 at 4"]);
 });
 
-test("no answer is made for who has given up", () => {
+test("a queued read is not executed if its call was cancelled", () => {
   const caller = new RangeCaller();
   caller.range("a", "z");
   caller.cancel();

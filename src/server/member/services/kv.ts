@@ -1,7 +1,8 @@
 /**
- * etcdserverpb.KV: reads at once or after the replica has caught up, writes through the log.
+ * etcdserverpb.KV. Serializable reads run immediately, linearizable reads run after the replica has caught up, and
+ * writes go through the log.
  *
- * A write's bytes go into the log as the client sent them; they are decoded here only to refuse what cannot succeed.
+ * A write is logged as the bytes that the client sent. It is decoded here only to reject requests that cannot succeed.
  */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
@@ -32,13 +33,15 @@ import type { QuotaGuard } from "../quota.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { rangeStream } from "./range-stream.ts";
 
-/** A single value up to this many bytes is answered at once: that takes microseconds. */
+/**
+ * A single-key read of a value up to this size bypasses the fair queue, because encoding it takes only microseconds.
+ */
 const SMALL_VALUE_BYTES = 64 * 1024;
 
 export function kvMethods(context: ServiceContext, space: QuotaGuard): Method[] {
   const { replica, view, limits, access } = context;
 
-  /** Proposes a command for the caller, and answers with what `encode` makes of its result. */
+  /** Proposes a command on behalf of the caller, and responds with the encoded result. */
   const propose = <T extends CommandResult["type"]>(
     call: Call,
     command: Uint8Array,
@@ -59,7 +62,10 @@ export function kvMethods(context: ServiceContext, space: QuotaGuard): Method[] 
     if (request.length > limits.maxRequestBytes) throw etcdErrors.requestTooLarge();
   };
 
-  /** Runs a read: of the state as it is, or once this member has applied all that is committed by now. */
+  /**
+   * Runs a serializable read immediately, and a linearizable read once this member has applied everything that was
+   * committed when it arrived.
+   */
   const read = (serializable: boolean, respond: Respond, run: () => void): void => {
     if (serializable) return run();
     replica.linearize((error) => (error === null ? run() : refuse(respond, error)));
@@ -76,7 +82,10 @@ export function kvMethods(context: ServiceContext, space: QuotaGuard): Method[] 
     }
   };
 
-  /** A client may ask for very much at once: that is answered in its turn, and a small value before it. */
+  /**
+   * Serves a Range request. Multi-key ranges and large values wait in the fair queue, because a client may request a
+   * lot of data at once. Small single values are sent immediately.
+   */
   const serveRange = (request: RangeRequest, caller: Caller, call: Call, respond: Respond): void => {
     const { keyspace } = replica;
     if (request.rangeEnd !== "") {
@@ -179,7 +188,10 @@ function unexpectedResultError(expected: string, actual: string): QuorateError {
   );
 }
 
-/** True if all it does is to read serializably. One without operations is not: its comparisons are reads, too. */
+/**
+ * Returns true if every operation is a serializable range. Returns false if there are no operations, because the
+ * comparisons are then linearizable reads.
+ */
 function isSerializable({ success, failure }: TxnRequest): boolean {
   const ops = [...success, ...failure];
   return ops.length > 0 && ops.every((op) => op.type === "range" && op.request.serializable);

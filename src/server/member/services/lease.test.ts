@@ -26,7 +26,7 @@ function grant(client: TestClient, ttl: bigint, id = 0n): Promise<{ ID: bigint; 
   return client.call(GRANT, LeaseGrantRequestSchema, LeaseGrantResponseSchema, { TTL: ttl, ID: id });
 }
 
-test("a lease is granted with an id of the client's or one that is chosen, and with a least time", async () => {
+test("a grant uses the client's lease ID or generates one, and raises the TTL to the minimum", async () => {
   await withServer(async ({ client }) => {
     const own = await grant(client, 30n, 77n);
     assert.deepEqual([own.ID, own.TTL], [77n, 30n]);
@@ -43,7 +43,7 @@ test("a lease is granted with an id of the client's or one that is chosen, and w
   });
 });
 
-test("leases that nobody ends use up the quota, not the memory; each that ends makes room", async () => {
+test("leases count toward the quota, and revoking them frees the space", async () => {
   await withServer(
     async ({ client, replica }) => {
       const ids = [1n, 2n, 3n];
@@ -57,7 +57,7 @@ test("leases that nobody ends use up the quota, not the memory; each that ends m
   );
 });
 
-test("lease errors have etcd's codes and texts", async () => {
+test("lease errors have etcd's status codes and messages", async () => {
   await withServer(async ({ client }) => {
     await grant(client, 30n, 77n);
     assert.deepEqual(await client.failure(GRANT, LeaseGrantRequestSchema, { TTL: 30n, ID: 77n }), {
@@ -75,7 +75,7 @@ test("lease errors have etcd's codes and texts", async () => {
   });
 });
 
-test("time to live: what is left and which keys hang on it; -1 for an unknown lease", async () => {
+test("LeaseTimeToLive returns the remaining TTL and the attached keys, or -1 for an unknown lease", async () => {
   await withServer(async ({ client, clock, replica }) => {
     await grant(client, 30n, 77n);
     const request = { key: "k", value: "", lease: 77n, prevKv: false, ignoreValue: false, ignoreLease: false };
@@ -96,7 +96,7 @@ test("time to live: what is left and which keys hang on it; -1 for an unknown le
   });
 });
 
-test("keep-alives are answered in order, an unknown lease with 0, and the stream stays open", async () => {
+test("keep-alive responses arrive in request order, and an unknown lease gets TTL 0 without ending the stream", async () => {
   await withServer(async ({ client, clock, replica }) => {
     await grant(client, 30n, 77n);
     await grant(client, 60n, 78n);
@@ -128,7 +128,7 @@ test("keep-alives are answered in order, an unknown lease with 0, and the stream
   });
 });
 
-test("a client that is done is answered what it asked, and then the stream ends", async () => {
+test("a half-closed keep-alive stream ends after every request has received a response", async () => {
   await withServer(async ({ client }) => {
     await grant(client, 30n, 77n);
     const stream = client.open(

@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.Lease. Grants and revocations go through the log; renewals and times left are the leader's to know, and
- * are not logged.
+ * etcdserverpb.Lease. Grants and revocations go through the log. Renewals and remaining TTLs are handled by the leader,
+ * and are not logged.
  */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { bytesOf } from "../../../shared/wire/byte-string.ts";
@@ -25,9 +25,11 @@ import { errorFor, unaryMethod } from "../messages.ts";
 import type { QuotaGuard } from "../quota.ts";
 import { execute, linearize, type ServiceContext } from "../service-context.ts";
 
-/** Seconds; etcd's limit. */
+/** etcd's maximum lease TTL, in seconds. */
 const MAX_TTL = 9_000_000_000n;
-/** Renewals of one stream that wait for the leader at once; more are not read until some are answered. */
+/**
+ * Maximum number of renewals in flight per stream. At this limit the stream stops reading requests until some complete.
+ */
 const MAX_RENEWALS_IN_FLIGHT = 256;
 
 export function leaseMethods(context: ServiceContext, space: QuotaGuard): Method[] {
@@ -41,7 +43,7 @@ export function leaseMethods(context: ServiceContext, space: QuotaGuard): Method
         if (TTL > MAX_TTL) throw etcdErrors.leaseTtlTooLarge();
         space.check(LEASE_BYTES);
         const ttl = Math.max(Number(TTL), limits.minLeaseTtlSeconds);
-        // Chosen here, so that all members apply the same: positive, as etcd's.
+        // The ID is generated before the proposal, so that all members apply the same one. It is positive, as in etcd.
         const id = ID === 0n ? BigInt.asUintN(63, random.uint64()) || 1n : ID;
         const result = await execute(
           replica,
@@ -103,7 +105,7 @@ export function leaseMethods(context: ServiceContext, space: QuotaGuard): Method
   ];
 }
 
-/** Renews leases as long as the client asks, and answers in the order of its questions. */
+/** Serves a LeaseKeepAlive stream. Responses are sent in request order. */
 function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiCall): void {
   let inFlight = 0;
   let clientDone = false;
@@ -115,11 +117,12 @@ function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiC
   const respond = async (header: ResponseHeader, id: LeaseId, renewed: Promise<number>): Promise<void> => {
     try {
       if (inFlight > 1) {
-        // It may fail before it is awaited.
+        // Avoids an unhandled rejection if the renewal fails before it is awaited.
         renewed.catch(() => undefined);
         await lastResponse;
       }
-      // An unknown or expired lease is no error of the stream, which may keep others alive: its time to live is 0.
+      // An unknown or expired lease gets a TTL of 0 instead of failing the stream, which may also be renewing other
+      // leases.
       call.write(encodeKeepAliveResponse(header, id, await renewed));
     } catch (error) {
       return call.end(errorFor(error));
@@ -131,7 +134,7 @@ function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiC
   const authorize = (id: LeaseId): void => {
     const caller = access.callerOf(call);
     caller.requireCurrentLoginForLease(id);
-    // Renewing a lease takes the same permissions as revoking it.
+    // Renewing a lease requires the same permissions as revoking it.
     caller.checkCommand({ type: "leaseRevoke", id });
   };
   const deny = (id: LeaseId, error: unknown): void => {
@@ -142,7 +145,10 @@ function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiC
     audit?.record(call, subjectFields({ lease: id }), null);
     return replica.renewLease(id);
   };
-  /** The leader does not know the caller, and this member's users and roles may be outdated. */
+  /**
+   * Catches up and authorizes the renewal again. The leader does not know the caller, and this member's users and roles
+   * may be outdated.
+   */
   const catchUpAndRenew = async (id: LeaseId): Promise<number> => {
     try {
       await linearize(replica);
@@ -163,7 +169,7 @@ function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiC
     }
     inFlight += 1;
     updateFlowControl();
-    // The header is from before the renewal: a renewal changes no revision.
+    // The header can be built before the renewal, because a renewal does not change the revision.
     const header = view.header(replica.keyspace.revision);
     lastResponse = respond(header, id, replica.auth.isEnabled ? catchUpAndRenew(id) : renew(id));
   });

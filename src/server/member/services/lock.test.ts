@@ -39,7 +39,7 @@ async function unlock({ client }: Harness, key: string): Promise<void> {
   await client.call("/v3lockpb.Lock/Unlock", UnlockRequestSchema, UnlockResponseSchema, request);
 }
 
-test("one at a time has a lock, in the order in which they came", async () => {
+test("a lock has one holder at a time, and is granted in arrival order", async () => {
   await withServer(async (harness) => {
     const { replica, client } = harness;
     const leases = Array.from({ length: 20 }, (_, at) => BigInt(at + 10));
@@ -79,7 +79,7 @@ test("one at a time has a lock, in the order in which they came", async () => {
   });
 });
 
-test("who gives up, or whose lease ends, is in nobody's way", async () => {
+test("a waiter that cancels or whose lease is revoked does not block later waiters", async () => {
   await withServer(async (harness) => {
     const { replica, address } = harness;
     grant(replica, 1n, 2n, 3n, 4n);
@@ -103,7 +103,7 @@ test("who gives up, or whose lease ends, is in nobody's way", async () => {
   });
 });
 
-test("when the member stops, who waits for a lock leaves the line, and is sent elsewhere", async () => {
+test("when the member stops, lock waiters are removed from the queue and get UNAVAILABLE", async () => {
   await withServer(async (harness) => {
     const { replica, server, address } = harness;
     grant(replica, 1n, 2n, 3n);
@@ -122,7 +122,7 @@ test("when the member stops, who waits for a lock leaves the line, and is sent e
   });
 });
 
-test("an election: campaign, proclaim, observe, resign", async () => {
+test("an election supports Campaign, Proclaim, Observe and Resign", async () => {
   await withServer(async (harness) => {
     const { client, replica } = harness;
     grant(replica, 1n, 2n);
@@ -166,7 +166,7 @@ test("an election: campaign, proclaim, observe, resign", async () => {
   });
 });
 
-test("a proclamation keeps the key on its lease, and makes none", async () => {
+test("Proclaim keeps the key attached to its lease, and never creates a key", async () => {
   await withServer(async ({ client, replica }) => {
     grant(replica, 1n);
     const path = "/v3electionpb.Election";
@@ -185,7 +185,7 @@ test("a proclamation keeps the key on its lease, and makes none", async () => {
   });
 });
 
-test("who observes an election goes on when the member has taken a snapshot", async () => {
+test("an Observe stream continues after the member installs a snapshot", async () => {
   await withServer(async ({ client, replica }) => {
     const observed = client.open("/v3electionpb.Election/Observe", LeaderRequestSchema, LeaderResponseSchema);
     observed.send({ name });

@@ -1,4 +1,4 @@
-/** v3lockpb.Lock: a lock for clients that have no library for it. */
+/** v3lockpb.Lock: a server-side distributed lock, for clients whose library does not implement one. */
 
 import { byteString, bytesOf } from "../../../shared/wire/byte-string.ts";
 import {

@@ -40,7 +40,7 @@ function put(replica: FakeReplica, key: string): void {
   replica.apply(encodeCommand({ type: "put", request }));
 }
 
-test("status: a version that clients parse, sizes, indexes, and what is wrong", async () => {
+test("Status reports the etcd version, sizes, indexes and current errors", async () => {
   await withServer(async ({ client, replica }) => {
     const empty = await client.call(STATUS, StatusRequestSchema, StatusResponseSchema, {});
     assert.ok(empty.dbSize > 0n, "dbSize must not be 0, because etcdctl divides by it");
@@ -62,7 +62,7 @@ test("status: a version that clients parse, sizes, indexes, and what is wrong", 
   });
 });
 
-test("alarms are listed, raised and taken back", async () => {
+test("alarms can be listed, activated and deactivated", async () => {
   await withServer(async ({ client }) => {
     const callAlarm = async (action: number, memberID: bigint, alarm: number): Promise<[bigint, number][]> => {
       const response = await client.call(ALARM, AlarmRequestSchema, AlarmResponseSchema, {
@@ -103,7 +103,7 @@ test("HashKV depends on content and revision only", async () => {
   });
 });
 
-test("leadership moves to a voter, and only from the leader; defragmenting is nothing to do", async () => {
+test("MoveLeader works only from the leader to a voter; Defragment is a no-op", async () => {
   await withServer(
     async ({ client, replica }) => {
       const moved = await client.call(MOVE, MoveLeaderRequestSchema, MoveLeaderResponseSchema, { targetID: 2n });
@@ -133,7 +133,7 @@ test("leadership moves to a voter, and only from the leader; defragmenting is no
   );
 });
 
-test("what is not there yet says so in words; authentication is not enabled", async () => {
+test("Authenticate fails while authentication is disabled, and Downgrade reports that it is unsupported", async () => {
   await withServer(async ({ client }) => {
     assert.deepEqual(await client.failure("/etcdserverpb.Auth/Authenticate", AuthenticateRequestSchema, {}), {
       code: 9,
@@ -147,7 +147,7 @@ test("what is not there yet says so in words; authentication is not enabled", as
   });
 });
 
-test("gRPC health follows the leader", async () => {
+test("the gRPC health status is SERVING only while a leader is known", async () => {
   await withServer(async ({ client, replica }) => {
     const check = async (): Promise<number> => {
       const response = await client.call(

@@ -1,5 +1,5 @@
 /**
- * etcdserverpb.Maintenance: how this member is, alarms, hashes to compare members by, and who leads.
+ * etcdserverpb.Maintenance: member status, alarms, snapshots, hashes for comparing members, and leadership transfer.
  */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -36,8 +36,8 @@ export function maintenanceMethods(context: ServiceContext, options: SnapshotOpt
     snapshotMethod(context, options),
     unaryMethod("/etcdserverpb.Maintenance/Status", StatusRequestSchema, StatusResponseSchema, () => {
       const { engine, liveBytes } = replica.status();
-      // What the quota counts. History is not among it, or it would look like space that waits to be defragmented. Never 0,
-      // as no database of etcd's is: `etcdctl endpoint status` divides by it from 3.6 on, and would crash.
+      // Reports live data, as the quota does. History is excluded, because it would look like space to defragment. The
+      // size is never 0, as in etcd: since 3.6, `etcdctl endpoint status` divides by it and would crash.
       const dbSize = BigInt(Math.max(1, Math.round(liveBytes)));
       const errors = replica.keyspace.alarms.list().map(alarmText);
       if (engine.leader === 0n) errors.unshift(etcdErrors.noLeader().message);
@@ -104,7 +104,7 @@ export function maintenanceMethods(context: ServiceContext, options: SnapshotOpt
       const found = await hashing.hashAt(0, call);
       return { header: view.wireHeader(found.hashRevision), hash: found.hash };
     }),
-    // There are no holes to close: memory is taken and given back by the key, and history goes by compaction.
+    // Defragmentation is a no-op: memory is allocated and freed per key, and compaction removes history.
     unaryMethod("/etcdserverpb.Maintenance/Defragment", DefragmentRequestSchema, DefragmentResponseSchema, () => ({})),
     unaryMethod(
       "/etcdserverpb.Maintenance/MoveLeader",
@@ -121,7 +121,7 @@ export function maintenanceMethods(context: ServiceContext, options: SnapshotOpt
   ];
 }
 
-/** As etcd prints an alarm in its status. */
+/** Formats an alarm as etcd does in a Status response. */
 function alarmText({ memberId, alarm }: ActiveAlarm): string {
   const name = alarm === AlarmType.noSpace ? "NOSPACE" : alarm === AlarmType.corrupt ? "CORRUPT" : String(alarm);
   return `memberID:${memberId} alarm:${name} `;

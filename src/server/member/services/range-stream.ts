@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.KV/RangeStream: a range in pieces, all of one revision, sent no faster than the client reads. Only the
- * last piece has a header, the count, and whether there is more.
+ * etcdserverpb.KV/RangeStream: streams a range in chunks, all read at one revision, no faster than the client reads.
+ * Only the last chunk has `header`, `count` and `more`.
  */
 
 import type { RangeRequest, RangeResult } from "../../../shared/wire/kv.ts";
@@ -12,7 +12,7 @@ import type { Method, StreamCall } from "../grpc-listener.ts";
 import { errorFor } from "../messages.ts";
 import type { ServiceContext } from "../service-context.ts";
 
-/** Bytes of keys and values in one piece. */
+/** Target size of the keys and values in one chunk, in bytes. */
 const CHUNK_BYTES = 256 * 1024;
 
 export function rangeStream(context: ServiceContext): Method {
@@ -37,7 +37,7 @@ function send({ replica, view, clock }: ServiceContext, request: RangeRequest, c
   const { keyspace } = replica;
   const { revision } = keyspace;
   let chunks: Iterator<RangeResult, void>;
-  // A piece is sent when it is known whether another one follows.
+  // Each chunk is buffered until it is known whether it is the last one.
   let buffered: RangeResult | null = null;
   const sendNext = (): void => {
     if (call.cancelled) return;

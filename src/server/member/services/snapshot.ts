@@ -32,18 +32,19 @@ async function send(
   { unconfirmedState }: SnapshotOptions,
   call: StreamCall,
 ): Promise<void> {
-  // With a quorum the snapshot has every acknowledged write. Without one, the local state is the best there is.
+  // With a quorum, the snapshot contains every acknowledged write. Without a quorum, the local state is the best
+  // available.
   const isCurrent =
     view.hasLeader &&
     (await linearize(replica).then(
       () => true,
       () => false,
     ));
-  // The first check may have used outdated roles.
+  // Check access again, because the first check may have used outdated roles.
   access.check(PATH, null, call);
   if (!isCurrent && replica.status().engine.untrusted) throw lostData();
   const keyspace = (await unconfirmedState?.()) ?? replica.keyspace;
-  // A member that is still joining must not pass off its partial state as a backup.
+  // A member that is still joining has only partial state, which must not be served as a backup.
   if (keyspace.members.get(replica.memberId) === null) throw etcdErrors.noLeader();
 
   let wake = (): void => undefined;
@@ -59,7 +60,7 @@ async function send(
   call.end();
 }
 
-/** UNAVAILABLE, so that clients try their next endpoint. */
+/** Uses the status UNAVAILABLE, so that clients try their next endpoint. */
 function lostData(): QuorateError {
   const message =
     "this member has lost data that no leader has restored yet: use another member, or stop all members and run quorate repair DIR... --output NEW_DIR";

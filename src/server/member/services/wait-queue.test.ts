@@ -19,12 +19,18 @@ const settle = async (): Promise<void> => {
   for (let count = 0; count < 20; count++) await nextIteration();
 };
 
-/** Members that share a log. One that is cut off hears and says nothing until it is back. */
+/**
+ * A fake member that shares a log with other members. While partitioned, it applies no entries and delays its proposals
+ * and reads.
+ */
 class Member extends FakeReplica {
   readonly queue: WaitQueue;
   readonly #log: Uint8Array[];
   readonly #others: Member[];
-  /** What it proposes is answered with a time-out, and made when this is called. */
+  /**
+   * If a test sets this, the next proposal fails with a timeout and replaces it with a function that commits the
+   * proposal late.
+   */
   commitLate: (() => void) | null = null;
   #appliedCount = 0;
   #delayed: (() => void)[] | null = null;
@@ -53,7 +59,7 @@ class Member extends FakeReplica {
     );
   }
 
-  /** Applies the next entries that it has not heard of. */
+  /** Applies up to `count` further entries of the shared log. Returns the last result, or null if there were none. */
   applyLog(count = Number.POSITIVE_INFINITY): CommandResult | null {
     let result: CommandResult | null = null;
     for (const command of this.#log.slice(this.#appliedCount, this.#appliedCount + count)) {
@@ -121,7 +127,7 @@ class Caller implements Call {
   }
 }
 
-/** A call for the lock, and what has become of it. */
+/** A call that tries to acquire the lock, and records the outcome. */
 class LockCall extends Caller {
   acquired: WaiterKey | null = null;
   error: Error | null = null;
@@ -143,11 +149,11 @@ interface Fixture {
   readonly clock: SteppedClock;
   readonly a: Member;
   readonly b: Member;
-  /** Of lease 1, which has the lock. */
+  /** The key of lease 1, which holds the lock. */
   readonly held: WaiterKey;
 }
 
-/** Two members, leases 1 to 4, and 1 has the lock. */
+/** Creates two members and leases 1 to 4. Lease 1 holds the lock. */
 async function setUp(): Promise<Fixture> {
   const clock = new SteppedClock();
   const log: Uint8Array[] = [];
@@ -161,7 +167,7 @@ async function setUp(): Promise<Fixture> {
 
 const hasKey = ({ keyspace }: Member, lease: LeaseId): boolean => [...keyspace.leases.keys(lease)].length > 0;
 
-test("a caller that comes again at another member keeps its place, whatever the first one does later", async () => {
+test("a retry on another member keeps the lock when the cancelled call's deletion arrives late", async () => {
   const { a, b, held } = await setUp();
   const first = new LockCall(a, 2n);
   await settle();
@@ -182,7 +188,7 @@ test("a caller that comes again at another member keeps its place, whatever the 
   assert.ok(next.acquired !== null);
 });
 
-test("a call that came too late to be heard takes no place from the next one", async () => {
+test("the delayed write of a cancelled call does not take the key from its retry", async () => {
   const { a, b, held } = await setUp();
   a.partition();
   const first = new LockCall(a, 2n);
@@ -197,7 +203,7 @@ test("a call that came too late to be heard takes no place from the next one", a
   assert.match(first.error?.message ?? "", /the client canceled the request/);
 });
 
-test("a place that a dead member left behind goes with the call that found it", async () => {
+test("a key left by an unreachable member is deleted when the retry that took it over is cancelled", async () => {
   const { a, b, held } = await setUp();
   new LockCall(a, 2n);
   await settle();
@@ -213,7 +219,7 @@ test("a place that a dead member left behind goes with the call that found it", 
   assert.ok(next.acquired !== null);
 });
 
-test("who gives up and comes again at once waits in line", async () => {
+test("a call that retries immediately after a cancellation waits in the queue and then acquires the lock", async () => {
   const { b, held } = await setUp();
   const first = new LockCall(b, 2n);
   await settle();
@@ -226,7 +232,7 @@ test("who gives up and comes again at once waits in line", async () => {
   assert.ok(again.acquired !== null);
 });
 
-test("two calls of one lease have the lock together, and neither takes it from the other by giving up", async () => {
+test("two calls with the same lease share the lock, and cancelling one does not release it", async () => {
   const { a, b, held } = await setUp();
   const one = new LockCall(b, 2n);
   await settle();
@@ -251,7 +257,7 @@ test("two calls of one lease have the lock together, and neither takes it from t
   assert.ok(hasKey(b, 3n), "a cancelled call does not release a lock that was already held");
 });
 
-test("a member that is cut off tells nobody of a lock that is lost already", async () => {
+test("a partitioned member does not grant the lock to a waiter whose lease was revoked", async () => {
   const { a, b, held } = await setUp();
   const waiting = new LockCall(a, 2n);
   const next = new LockCall(b, 3n);
@@ -269,7 +275,7 @@ test("a member that is cut off tells nobody of a lock that is lost already", asy
   assert.match(waiting.error?.message ?? "", /^mutex: session is expired$/);
 });
 
-test("who loses its place hears of it while others are still before it", async () => {
+test("a waiter whose lease is revoked fails without waiting for its predecessors", async () => {
   const { b } = await setUp();
   const waiting = new LockCall(b, 2n);
   await settle();
@@ -278,7 +284,7 @@ test("who loses its place hears of it while others are still before it", async (
   assert.match(waiting.error?.message ?? "", /^mutex: session is expired$/);
 });
 
-test("a place that can't be left while there is no leader is left later", async () => {
+test("a key deletion that fails for lack of a leader is retried", async () => {
   const { b, clock } = await setUp();
   const waiting = new LockCall(b, 2n);
   await settle();
@@ -292,7 +298,7 @@ test("a place that can't be left while there is no leader is left later", async 
   assert.equal(hasKey(b, 2n), false);
 });
 
-test("a call that took too long leaves no place behind, nor takes one from another call", async () => {
+test("a write that commits after its call timed out leaves no key behind, and does not remove another call's key", async () => {
   const { a, b, held } = await setUp();
   for (const retries of [false, true]) {
     a.commitLate = () => undefined;

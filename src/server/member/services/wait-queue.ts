@@ -1,17 +1,20 @@
 /**
- * Who stands in a line, as etcd's clients make locks and elections of keys: `<name>/<lease in hexadecimal>`, and the oldest
- * key has it. So the services `Lock` and `Election` stand in one line with `etcdctl lock` and with libraries.
+ * The wait queue of the Lock and Election services. It uses the key layout of etcd's clients: each waiter has the key
+ * `<name>/<lease in hexadecimal>`, and the oldest key holds the lock. These services therefore share a queue with
+ * `etcdctl lock` and client libraries.
  *
- * A lease has one place, and its calls may share it: one that waits here, one that was given up there and whose end has yet
- * to be written, one that comes again. So a call writes the place when it comes, and the place is the call's as long as that
- * was the last write:
+ * A lease has one key per queue, which several calls may share: a call waiting on this member, a cancelled call on
+ * another member whose deletion is still pending, or a retry. Each call therefore writes the key when it joins, and
+ * owns the key as long as that write is the latest:
  *
- * - A call that gives up takes away only what is its own, and never a place that was first when it came: an earlier call may
- *   have been told that it has it.
- * - A call is told that it has the place only where the place is first and its own. Who finds another's writes it again.
+ * - A cancelled call deletes the key only if it owns it. It never deletes a key that was already at the head when it
+ *   joined, because an earlier call may have acquired the lock.
+ * - A waiting call acquires the lock only if its key is at the head and it owns the key. If another call has written
+ *   the key since, it writes the key again.
  *
- * Who is older than a key stood there when it came, and who is gone never comes back as old: whose turn it is can be waited
- * for on this member alone. That the place itself still stands is asked of the cluster, at the end.
+ * All older keys already exist when a key is created, and a deleted key cannot return with its old revision, so a call
+ * can wait for its predecessors using only this member's state. At the end, a linearizable read confirms that its own
+ * key still exists.
  */
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
@@ -40,26 +43,26 @@ import type { Call } from "../grpc-listener.ts";
 import type { QuotaGuard } from "../quota.ts";
 import { type CommandSuccess, execute, linearize, type ServiceContext } from "../service-context.ts";
 
-/** A key in the line. Another that is put under the same name later has another revision. */
+/** A key in the wait queue. A key that is deleted and created again has a different revision. */
 export interface WaiterKey {
   readonly key: ByteString;
-  /** That created it. */
+  /** The key's create revision. */
   readonly revision: number;
 }
 
-/** A place as a call came to it. */
+/** A waiter key as one call saw it when it joined the queue. */
 interface JoinResult extends WaiterKey {
   /** The revision of the call's own write. */
   readonly written: number;
-  /** Nobody older stood there. */
+  /** True if the queue had no older key. */
   readonly isFirst: boolean;
 }
 
-/** What etcd's library gives a caller without a lease. Nobody renews it. */
+/** TTL of the lease that is granted to a caller without one, as in etcd's library. The lease is never renewed. */
 const DEFAULT_LEASE_SECONDS = 60;
-/** After a deletion that failed, as while there is no leader. */
+/** Delay before retrying a failed deletion, for example while there is no leader. */
 const DELETE_RETRY_MS = 1_000;
-/** No deletion will be made by this member any more, or for this caller. */
+/** Error codes after which retrying a deletion cannot succeed on this member or for this caller. */
 const PERMANENT_ERRORS: ReadonlySet<string> = new Set(["SERVER_STOPPED", "PERMISSION_DENIED", "USER_EMPTY"]);
 
 type TxnDone = Extract<CommandSuccess, { type: "txn" }>;
@@ -77,15 +80,18 @@ export class WaitQueue {
     this.#prefix = `${byteString(name)}/`;
   }
 
-  /** The oldest key, as this member has it. @throws QuorateError if the caller may not see who stands here */
+  /**
+   * The oldest key in this member's local state, or null if the queue is empty.
+   * @throws QuorateError if the caller may not read the queue's keys
+   */
   get first(): KeyValue | null {
     this.#caller.checkRead(this.#prefix, this.#rangeEnd);
     return this.#read(this.#edgeRequest({ sortOrder: SortOrder.ascend }));
   }
 
   /**
-   * Comes in at the end, and resolves when nobody older stands there. A lease stands in a line once: who comes again has the
-   * place it had. A call that fails, or whose caller has gone, leaves.
+   * Joins the queue, and resolves when no older key remains. A lease has only one key in a queue, so a repeated call
+   * keeps its position. A call that fails or is cancelled leaves the queue.
    */
   async acquire(
     requestedLease: LeaseId,
@@ -109,27 +115,30 @@ export class WaitQueue {
     }
   }
 
-  /** Changes what the key says. False: somebody else stands there, or nobody. */
+  /** Updates the key's value. Returns false if the key was deleted or has a different create revision. */
   async proclaim({ key, revision }: WaiterKey, value: ByteString): Promise<boolean> {
-    // No key was ever created by it: it would stand for "there is none".
+    // A comparison with create revision 0 matches a missing key, so the put would create the key.
     if (revision === 0) return false;
     const request = { ...plainPut, key, value, ignoreLease: true };
     return await this.#commitIf({ key, ...createdBy(revision) }, { type: "put", request });
   }
 
-  /** False: it was left already. */
+  /** Deletes the key. Returns false if it was already deleted. */
   leave({ key, revision }: WaiterKey): Promise<boolean> {
     return this.#commitIf({ key, ...createdBy(revision) }, deletionOf(key));
   }
 
-  /** Calls `changed` after each change in the line, in a turn of its own. Returns the way to stop. */
+  /**
+   * Calls `changed` in a later event-loop iteration after each change to the queue. Returns a function that
+   * unsubscribes.
+   */
   subscribe(changed: () => void): () => void {
     return this.#watch(this.#prefix, this.#rangeEnd, changed);
   }
 
   /**
-   * Writes the lease's place in the line, if it is as this call has seen it. So a call that was given up, and whose write was
-   * held back, can't take the place from the next one.
+   * Writes the lease's key, on the condition that it is unchanged since this call read it. This prevents the delayed
+   * write of a cancelled call from taking ownership away from a later call.
    */
   async #join(lease: LeaseId, value: ByteString, call: Call): Promise<JoinResult> {
     const key = `${this.#prefix}${BigInt.asUintN(64, lease).toString(16)}`;
@@ -155,7 +164,7 @@ export class WaitQueue {
         ],
         failure: [{ type: "range", request: { ...rangeDefaults, key } }],
       } as const;
-      // Whoever was told that it took too long may never come again.
+      // If the write commits after the call has timed out, remove the key, because the client may never retry.
       const late = (result: CommandResult): void => {
         const joined = result.type === "txn" ? toJoinResult(result) : null;
         if (joined !== null && !wasAlreadyHead(joined)) void this.#abandon(joined);
@@ -167,7 +176,7 @@ export class WaitQueue {
     }
   }
 
-  /** Resolves when nobody older stands there. False: another call has come to the place since. */
+  /** Resolves when no older key remains. Returns false if another call has written the key since this call joined. */
   async #waitForHead({ key, revision, written, isFirst }: JoinResult, call: Call): Promise<boolean> {
     const { replica, stopping } = this.#context;
     let wake = (): void => undefined;
@@ -183,7 +192,7 @@ export class WaitQueue {
       );
       if (predecessor === null) {
         if (isCertain) return own.modRevision === written;
-        // A member that is cut off may not have heard that the place is gone.
+        // A partitioned member may not have applied the deletion of this key yet.
         await linearize(replica);
         isCertain = true;
         continue;
@@ -200,7 +209,10 @@ export class WaitQueue {
     }
   }
 
-  /** Leaves a place that is still the call's own. Who stays in line and waits for nothing would keep out all behind it. */
+  /**
+   * Deletes the key if this call still owns it, retrying on transient errors. An abandoned key would block all later
+   * waiters.
+   */
   async #abandon({ key, written }: JoinResult): Promise<void> {
     const { clock } = this.#context;
     while (this.#read({ ...rangeDefaults, key })?.modRevision === written) {
@@ -213,7 +225,7 @@ export class WaitQueue {
     }
   }
 
-  /** Does something to a key of which this holds. False: it does not hold. */
+  /** Runs `operation` if `condition` holds. Returns whether it held. */
   async #commitIf(
     condition: Partial<Compare> & Pick<Compare, "key" | "target">,
     operation: RequestOp,
@@ -242,7 +254,8 @@ export class WaitQueue {
           clock.soon(changed);
           return true;
         },
-        // What it has missed, as by a snapshot, nobody can tell it: it goes on from now, and the state says the rest.
+        // The missed events are unavailable, for example after a snapshot was installed. Watch again from the current
+        // revision, and let the caller reread the state.
         compacted: () =>
           clock.soon(() => {
             if (isStopped) return;
@@ -258,18 +271,18 @@ export class WaitQueue {
     };
   }
 
-  /** Behind "/" comes "0". */
+  /** The range end of the prefix. "0" is the character after "/". */
   get #rangeEnd(): ByteString {
     return `${this.#prefix.slice(0, -1)}0`;
   }
 
-  /** Asks for the one at an end of the line. */
+  /** Builds a request for the oldest (ascending) or newest (descending) key in the queue. */
   #edgeRequest(filter: { readonly sortOrder: number; readonly maxCreateRevision?: number }): RangeRequest {
     const allWaiters = { ...rangeDefaults, key: this.#prefix, rangeEnd: this.#rangeEnd };
     return { ...allWaiters, limit: 1, sortTarget: SortTarget.create, ...filter };
   }
 
-  /** As this member has it. */
+  /** Returns the first matching key in this member's local state, or null. */
   #read(request: RangeRequest): KeyValue | null {
     return this.#context.replica.keyspace.range(request).kvs[0] ?? null;
   }
@@ -283,12 +296,15 @@ export class WaitQueue {
   }
 }
 
-/** It was first when the call came: an earlier call may have been told that it has it. */
+/**
+ * Returns true if the key already existed at the head of the queue when the call joined, so an earlier call may have
+ * acquired the lock.
+ */
 function wasAlreadyHead({ isFirst, written, revision }: JoinResult): boolean {
   return isFirst && written !== revision;
 }
 
-/** What the range at the end of a transaction gave. */
+/** Returns the key found by the transaction's last operation, which must be a range, or null if it found none. */
 function lastRangeResult({ responses }: TxnResult): KeyValue | null {
   const found = responses.at(-1);
   assert(found?.type === "range", "the transaction's last response is a range response");

@@ -57,7 +57,7 @@ test("delayed events precede a progress notification and a cancellation", () => 
   assert.deepEqual([call.written.at(-1)?.watchId, call.written.at(-1)?.header?.revision], [-1n, 4n]);
 });
 
-test("a full stream gets no progress, pauses its watchers, and later receives every event", () => {
+test("a full stream gets no progress notification, pauses its watchers, and later receives every event", () => {
   const { clock, replica, call, put, send, responses, revisions } = fanOut();
   call.writable = false;
   put("hot");

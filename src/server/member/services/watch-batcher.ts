@@ -8,7 +8,7 @@ import type { WatchEvent } from "../../../shared/wire/kv.ts";
 import { sizeOf, type WatchOutbox } from "./watch-outbox.ts";
 import type { WatchPacer } from "./watch-pacer.ts";
 
-/** Above either limit a batch moves to the outbox, whose backpressure then pauses the watcher. */
+/** Above either limit, a batch is moved to the outbox, whose backpressure then pauses the watcher. */
 const MAX_BATCH_BYTES = 64 * 1024;
 const MAX_STREAM_EVENTS = 250_000;
 
@@ -72,7 +72,10 @@ export class WatchBatcher {
     this.#outbox.sendEvents({ watchId, events, revision, fragment });
   }
 
-  /** Does nothing unless the outbox is empty. So if the outbox is empty afterwards, every event has been written. */
+  /**
+   * Flushes all batches if the outbox is empty, and does nothing otherwise. If the outbox is empty afterwards, every
+   * event has been written.
+   */
   readonly flushAll = (): void => {
     if (this.#outbox.isEmpty) for (const batch of this.#open) this.flush(batch);
   };

@@ -3,7 +3,10 @@ import { SplitMessage } from "../../../shared/grpc/split-message.ts";
 import type { WatchEvent, WatchResponse } from "../../../shared/wire/kv.ts";
 import { encodeWatchEnvelope, encodeWatchResponse } from "../../../shared/wire/watch-codec.ts";
 
-/** Watchers of one key are served consecutively, and differ only by their filters and `prev_kv`. */
+/**
+ * A small cache suffices, because watchers of one key are served consecutively and differ only in their filters and
+ * `prev_kv`.
+ */
 const CACHED_LISTS = 4;
 const MAX_CACHED_BYTES = 2 << 20;
 
@@ -34,7 +37,7 @@ export class WatchEncoder {
   }
 }
 
-/** The hub hands the same event objects to all watchers of a change. */
+/** Compares by identity, because the hub passes the same event objects to all watchers of a change. */
 function areSame(a: readonly WatchEvent[], b: readonly WatchEvent[]): boolean {
   return a.length === b.length && a.every((event, at) => event === b[at]);
 }

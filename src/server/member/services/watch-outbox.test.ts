@@ -6,7 +6,7 @@ import type { StreamCall } from "../grpc-listener.ts";
 import { WatchEncoder } from "./watch-encoder.ts";
 import { WatchOutbox } from "./watch-outbox.ts";
 
-/** Takes all that is written, and notes how it ended. */
+/** A fake stream that counts the written messages and records how it ended. */
 class RecordingStream {
   messages = 0;
   ended: QuorateError | null | undefined = undefined;
@@ -28,7 +28,7 @@ class RecordingStream {
   };
 }
 
-test("what cannot be made a message ends the stream that it is for, and not the hub that tells it", () => {
+test("an encoding error ends the affected stream and is not thrown to the watch hub", () => {
   const stream = new RecordingStream();
   const outbox = new WatchOutbox({
     call: stream.call,
@@ -37,7 +37,8 @@ test("what cannot be made a message ends the stream that it is for, and not the 
     maxFragmentBytes: 1 << 20,
     onEmpty: () => undefined,
   });
-  // Stands for a revision of more than 256 MiB, which costs a test too much.
+  // The fractional version makes encoding fail. It substitutes for a revision above 256 MiB, which is too expensive to
+  // test.
   const kv: KeyValue = { key: "k", createRevision: 2, modRevision: 2, version: 0.5, value: "", lease: 0n };
   outbox.sendEvents({ watchId: 0, events: [{ type: "put", kv, prevKv: null }], revision: 2, fragment: false });
   assert.deepEqual([stream.messages, stream.ended?.code], [0, "INTERNAL"]);

@@ -1,10 +1,10 @@
 /**
- * What goes out on one watch stream, in order: answers to its requests, and events.
+ * The ordered send queue of one watch stream, which holds control responses and events.
  *
- * Events wait as what they are, references to what the keyspace holds, and are encoded only when there is room on the
- * connection: a client that does not read costs a bounded number of bytes. What one watcher is told at once is cut into
- * messages between revisions; a revision too large for one is cut within, as fragments that follow each other, if the
- * watcher asked for that.
+ * Queued events are references to the keyspace's records, and are encoded only when the connection is writable, so a
+ * client that does not read uses a bounded amount of memory. A watcher's events are split into messages at revision
+ * boundaries. If the watcher enabled fragments, a revision that is too large for one message is sent as consecutive
+ * fragments.
  */
 
 import { writeMessage } from "../../../shared/grpc/call.ts";
@@ -13,22 +13,22 @@ import type { StreamCall } from "../grpc-listener.ts";
 import { errorFor } from "../messages.ts";
 import type { WatchEncoder } from "./watch-encoder.ts";
 
-/** Where a message ends if a revision does, too. */
+/** Target message size. A message that would exceed it ends at a revision boundary. */
 const MESSAGE_BYTES = 1 << 20;
-/** Numbers, tags and lengths of an event, at most about. */
+/** Approximate upper bound on the bytes that an event's numeric fields, tags and length prefixes take. */
 const EVENT_OVERHEAD = 96;
 
 /** Events for one watcher. */
 export interface WatcherEvents {
   readonly watchId: number;
   readonly events: readonly WatchEvent[];
-  /** All its changes up to here are told with it. */
+  /** These events bring the watcher up to date through this revision. */
   readonly revision: number;
   readonly fragment: boolean;
 }
 
 interface QueuedEvents extends WatcherEvents {
-  /** Events before this one are out. */
+  /** The index of the first unsent event. */
   next: number;
 }
 
@@ -36,9 +36,9 @@ export interface WatchOutboxOptions {
   readonly call: StreamCall;
   readonly encoder: WatchEncoder;
   readonly header: (revision: number) => ResponseHeader;
-  /** Fragments are no larger, if their events are not. */
+  /** Maximum size of a fragment, unless a single event is larger. */
   readonly maxFragmentBytes: number;
-  /** Everything is out and there is room again, after it was not so. */
+  /** Called when the connection has drained and the outbox is empty again. */
   readonly onEmpty: () => void;
 }
 
@@ -55,25 +55,28 @@ export class WatchOutbox {
     });
   }
 
-  /** Nothing waits, and the connection has room. */
+  /** True if nothing is queued and the connection is writable. */
   get isEmpty(): boolean {
     return this.#queue.length === 0 && this.#options.call.writable;
   }
 
-  /** A message of its own. */
+  /** Queues a response that is sent as one message. */
   sendResponse(response: WatchResponse): void {
     this.#queue.push(response);
     this.#pump();
   }
 
-  /** Returns whether all of it is out already. */
+  /** Queues a watcher's events. Returns true if all were written and the connection is still writable. */
   sendEvents({ watchId, events, revision, fragment }: WatcherEvents): boolean {
     this.#queue.push({ watchId, events, revision, fragment, next: 0 });
     this.#pump();
     return this.isEmpty;
   }
 
-  /** Forgets what waits for a watcher that is cancelled; a fragment that has begun is finished. */
+  /**
+   * Discards the queued events of a cancelled watcher. A partly sent list of events is completed, so that no fragmented
+   * revision is cut short.
+   */
   drop(watchId: number): void {
     const remaining = this.#queue.slice(this.#head).filter((waiting) => {
       if (!("next" in waiting) || waiting.watchId !== watchId) return true;
@@ -92,7 +95,7 @@ export class WatchOutbox {
       try {
         writeMessage(call, encoder.encode(message));
       } catch (error) {
-        // A revision too large for one message is the misfortune of who wants it whole, not of who tells it.
+        // A revision that is too large for one message ends only this stream. The error must not reach the watch hub.
         call.end(errorFor(error));
         this.#head = this.#queue.length;
         break;
@@ -109,7 +112,7 @@ export class WatchOutbox {
     }
   }
 
-  /** Takes the next message out of a parcel. */
+  /** Builds the next message from `queued`, and advances past the events that it contains. */
   #nextMessage(queued: QueuedEvents): WatchResponse {
     const { events, watchId } = queued;
     const start = queued.next;
@@ -129,7 +132,7 @@ export class WatchOutbox {
       bytes += size;
     }
     queued.next = end;
-    // Up to here, and no further, has this watcher been told everything: clients resume from this number.
+    // The header revision must not be ahead of the events sent so far, because clients resume from it.
     const last = events[end - 1]?.kv.modRevision ?? queued.revision;
     const revision = end === events.length ? queued.revision : last;
     return {

@@ -13,7 +13,10 @@ const INTERVAL_MS_PER_WATCHER = 0.05;
 /** Shorter intervals are not worth a timer. */
 const MIN_INTERVAL_MS = 1.5;
 const MAX_INTERVAL_MS = 200;
-/** A watcher is idle after this long. It exceeds the time in which a saturated client handles one unmerged event. */
+/**
+ * A watcher counts as idle after this many intervals without a response. That is longer than a saturated client takes
+ * to handle one unmerged event.
+ */
 const IDLE_INTERVALS = 3;
 const MAX_SUSPENDED_INTERVALS = 127;
 
@@ -52,7 +55,7 @@ export class WatchPacer {
     return true;
   }
 
-  /** Reports that waiting has saved a response. */
+  /** Records that a delay allowed events to be merged, which saved a response. */
   recordMerge(): void {
     this.#hasMerged = true;
   }

@@ -40,7 +40,7 @@ function put(replica: FakeReplica, key: string, value: string): void {
   replica.apply(encodeCommand({ type: "put", request }));
 }
 
-/** All puts with one revision. */
+/** Puts all keys at a single revision. */
 function putAll(replica: FakeReplica, keys: readonly string[], value: string): void {
   const success = keys.map((key) => ({
     type: "put" as const,
@@ -59,7 +59,10 @@ function describeEvents({ events }: WatchResponse): string[] {
   );
 }
 
-/** A request and its answer behind all that was said before: what was not answered by then never will be. */
+/**
+ * Creates and cancels a dummy watcher as a barrier. Any response to an earlier request would have arrived before it
+ * completes.
+ */
 async function settle(stream: Stream): Promise<void> {
   create(stream, { key: bytes("settle"), watchId: 4_242n });
   assert.equal((await stream.next()).watchId, 4_242n);
@@ -67,7 +70,7 @@ async function settle(stream: Stream): Promise<void> {
   assert.equal((await stream.next()).canceled, true);
 }
 
-test("a watcher is created, told of changes, and cancelled", async () => {
+test("a watcher receives events between its creation and its cancellation", async () => {
   await withServer(async ({ client, replica }) => {
     const stream = open(client);
     create(stream, { key: bytes("a"), rangeEnd: bytes("c") });
@@ -122,7 +125,7 @@ test("history is replayed with previous values; filters apply", async () => {
   });
 });
 
-test("a start in the future hears nothing from before; an empty key is the first key", async () => {
+test("a watcher with a future start revision skips earlier events; an empty key starts the range at the first key", async () => {
   await withServer(async ({ client, replica }) => {
     const stream = open(client);
     create(stream, { key: bytes(""), rangeEnd: bytes("\0"), startRevision: 4n });
@@ -134,7 +137,7 @@ test("a start in the future hears nothing from before; an empty key is the first
   });
 });
 
-test("what cannot be granted is answered by one message with id -1, and the stream goes on", async () => {
+test("a rejected create request gets one response with ID -1, and the stream stays open", async () => {
   await withServer(async ({ client }) => {
     const stream = open(client);
     create(stream, { key: bytes("a"), watchId: 9n });
@@ -162,7 +165,7 @@ test("what cannot be granted is answered by one message with id -1, and the stre
   });
 });
 
-test("ids are counted up past those that the client chose", async () => {
+test("generated watch IDs increase and skip the IDs that the client chose", async () => {
   await withServer(async ({ client }) => {
     const stream = open(client);
     const ids: bigint[] = [];
@@ -179,7 +182,7 @@ test("ids are counted up past those that the client chose", async () => {
   });
 });
 
-test("a start that is compacted: first created, then cancelled with the compacted revision and no reason", async () => {
+test("a watcher with a compacted start revision is created, then cancelled with the compact revision and no reason", async () => {
   await withServer(async ({ client, replica }) => {
     for (let n = 0; n < 5; n++) put(replica, "a", "x");
     replica.apply(encodeCommand({ type: "compact", revision: 4 }));
@@ -207,7 +210,7 @@ test("a start that is compacted: first created, then cancelled with the compacte
   });
 });
 
-test("progress is told on request, once for the stream, and only if it is true of every watcher", async () => {
+test("a progress request gets one response for the stream, and only if every watcher is synced", async () => {
   await withServer(async ({ client, replica }) => {
     put(replica, "a", "1");
     const stream = open(client);
@@ -226,7 +229,7 @@ test("progress is told on request, once for the stream, and only if it is true o
   });
 });
 
-test("who asked to be notified is told of progress when nothing else happened", async () => {
+test("a watcher with progressNotify gets a notification only after an interval without events", async () => {
   await withServer(
     async ({ client, replica, clock }) => {
       const stream = open(client);
@@ -249,7 +252,7 @@ test("who asked to be notified is told of progress when nothing else happened", 
   );
 });
 
-test("a revision too large for one message comes in fragments that follow each other, if that was asked for", async () => {
+test("a revision too large for one message is sent as consecutive fragments if the watcher enabled them", async () => {
   await withServer(
     async ({ client, replica }) => {
       const stream = open(client);
@@ -284,13 +287,13 @@ test("a revision too large for one message comes in fragments that follow each o
   );
 });
 
-test("a client that does not read costs a bounded number of bytes, and misses nothing when it reads again", async () => {
+test("events are held back while a client does not read, and none is lost when it resumes", async () => {
   await withServer(async ({ client, replica }) => {
     const stream = open(client);
     create(stream, { key: bytes("k"), startRevision: 2n });
     assert.equal((await stream.next()).created, true);
     stream.call.pause();
-    // 64 MiB, which neither the sockets nor the stream have room for.
+    // About 64 MiB in total, which exceeds the socket and stream buffers.
     const value = "v".repeat(64 * 1024);
     for (let n = 0; n < 1_000; n++) {
       put(replica, "k", value);
@@ -311,7 +314,7 @@ test("a client that does not read costs a bounded number of bytes, and misses no
   });
 });
 
-test("one watcher's backlog is sent in messages of bounded size, cut between revisions", async () => {
+test("a watcher's backlog is sent in messages of bounded size, split at revision boundaries", async () => {
   await withServer(async ({ client, replica }) => {
     for (let n = 0; n < 40; n++) putAll(replica, ["k1", "k2"], "v".repeat(50_000));
     const stream = open(client);
@@ -333,7 +336,7 @@ test("one watcher's backlog is sent in messages of bounded size, cut between rev
   });
 });
 
-test("when the client goes, its watchers go", async () => {
+test("cancelling a stream removes its watchers", async () => {
   await withServer(async ({ client, replica }) => {
     const stream = open(client);
     for (let n = 0; n < 10; n++) create(stream, { key: bytes("a") });
@@ -363,7 +366,7 @@ function setUpCompactedWatch(wrap: (watcher: Watcher) => Watcher = (watcher) => 
   return { call, replica, catchUp: () => void replica.watches.catchUp(1_000) };
 }
 
-test("however often progress is asked for at once, each watcher is looked at once", () => {
+test("a burst of progress requests checks each watcher only once", () => {
   let checks = 0;
   const { call, catchUp } = setUpCompactedWatch((watcher) => {
     const nextRevision = { get: () => (checks++, watcher.nextRevision) };
@@ -393,7 +396,7 @@ test("a half-closed stream ends when its last watcher is compacted", () => {
   assert.equal(call.ended, 1);
 });
 
-test("a half-closed stream ends only behind its last message", () => {
+test("a half-closed stream ends only after its last message is written", () => {
   const { call, catchUp } = setUpCompactedWatch();
   call.halfClose();
   call.writable = false;

@@ -1,9 +1,13 @@
 /**
- * etcdserverpb.Watch: one stream, any number of watchers, each with an id.
+ * etcdserverpb.Watch: each stream multiplexes many watchers, identified by watch ID.
  *
- * Rules that clients rely on: nothing for an id comes before its `created`; a request that cannot be granted is answered
- * by one message, created and canceled at once with id -1, never by an error of the stream; a cancel of an unknown id is
- * answered by silence; progress is told only when it is true for every watcher it is told for.
+ * Clients rely on these rules:
+ *
+ * - No message for an ID precedes its `created` response.
+ * - A rejected create request gets one response with ID -1 and both `created` and `canceled` set. It never fails the
+ *   stream.
+ * - Canceling an unknown ID gets no response.
+ * - A progress notification is sent only if every watcher that it covers has caught up to its revision.
  *
  * A watcher is authorized again before each delivery, and canceled if its login was revoked or it lost its permission.
  */
@@ -28,7 +32,7 @@ import { WatchEncoder } from "./watch-encoder.ts";
 import { WatchOutbox } from "./watch-outbox.ts";
 import { WatchPacer } from "./watch-pacer.ts";
 
-/** In messages that speak for no watcher, or for all of the stream. */
+/** The watch ID in responses that apply to no watcher, or to all watchers of the stream. */
 const NO_WATCH_ID = -1;
 
 export function watchMethods(context: ServiceContext, pacer: WatchPacer = new WatchPacer(context.clock)): Method[] {
@@ -48,9 +52,9 @@ interface WatcherState {
   readonly id: number;
   readonly watcher: Watcher;
   readonly batch: WatchBatch;
-  /** Wants to be told of progress now and then. */
+  /** Whether the client requested periodic progress notifications. */
   readonly progressNotify: boolean;
-  /** Was told something since the last time progress was due. */
+  /** Whether the watcher has received events since the progress timer last fired. */
   hasRecentEvents: boolean;
 }
 
@@ -60,9 +64,9 @@ class WatchStream {
   readonly #outbox: WatchOutbox;
   readonly #batcher: WatchBatcher;
   readonly #watchers = new Map<number, WatcherState>();
-  /** Those whose watcher the hub holds back until the outbox is empty. */
+  /** Watchers that the hub has paused until the outbox is empty. */
   readonly #paused = new Set<Watcher>();
-  /** Whether all were told everything up to a revision, as found in this turn. */
+  /** Caches whether all watchers are synced to `revision`, for the current event-loop iteration. */
   #syncCache: { readonly revision: number; allSynced: boolean } | null = null;
   #nextId = 0;
   #progressTimer: Scheduled | null = null;
@@ -91,7 +95,7 @@ class WatchStream {
         call.end(errorFor(error));
       }
     });
-    // Who half-closes wants no more watchers, but those there are go on.
+    // After a half-close the client cannot create watchers, but its existing watchers continue.
     call.onEnd(() => {
       this.#clientDone = true;
       this.#endIfDone();
@@ -111,10 +115,11 @@ class WatchStream {
         this.#handleProgressRequest();
         break;
       case undefined:
-        // Something newer than this server: etcd passes over it, too.
+        // Ignore request types from newer protocol versions, as etcd does.
         break;
     }
-    // Each request costs an answer: who does not read these is not listened to either.
+    // Apply backpressure. Each request produces a response, so stop reading requests while the client is not reading
+    // responses.
     if (!this.#outbox.isEmpty) this.#call.pause();
   }
 
@@ -181,7 +186,10 @@ class WatchStream {
     if (createRequest.progressNotify) this.#scheduleProgress();
   }
 
-  /** Never one that was given before: a late message must not be taken for the new watcher's. */
+  /**
+   * Returns the next free watch ID. Generated IDs are never reused, so that a late message is not attributed to a new
+   * watcher.
+   */
   #nextFreeId(): number {
     while (this.#watchers.has(this.#nextId)) this.#nextId += 1;
     return this.#nextId;
@@ -216,10 +224,10 @@ class WatchStream {
     };
   }
 
-  /** Cancels the watcher if it is not. */
+  /** Returns true if the caller may still read the watched range. Otherwise cancels the watcher and returns false. */
   #reauthorize(id: number, request: WatchRequest, caller: Caller): boolean {
     try {
-      // A stream from before authentication was enabled may have a certificate.
+      // A stream that was opened before authentication was enabled has no user yet, but may have a client certificate.
       (caller.principal === null ? this.#context.access.callerOf(this.#call) : caller).checkRead(
         request.key,
         request.rangeEnd,
@@ -239,7 +247,8 @@ class WatchStream {
     this.#watchers.delete(id);
     this.#paused.delete(state.watcher);
     this.#batcher.flush(state.batch);
-    // A client that did not ask for this resumes from the last progress it was told, so it needs the queued events.
+    // If the server cancels the watcher, the client resumes from the last revision that it received, so it needs the
+    // queued events.
     if (cancelReason === "") this.#outbox.drop(id);
     this.#outbox.sendResponse(
       this.#response(id, this.#context.replica.keyspace.revision, { canceled: true, cancelReason }),
@@ -247,12 +256,12 @@ class WatchStream {
     this.#endIfDone();
   }
 
-  /** Nothing more will come from either side: once the last message is out, the stream is over. */
+  /** Ends the stream once the client has half-closed, no watchers remain and every message has been sent. */
   #endIfDone(): void {
     if (this.#clientDone && this.#watchers.size === 0 && this.#outbox.isEmpty) this.#call.end();
   }
 
-  /** The client reads again: go on where it was left. */
+  /** Resumes the paused watchers and the reading of requests after the outbox has drained. */
   #onOutboxEmpty(): void {
     const paused = [...this.#paused];
     this.#paused.clear();
@@ -263,8 +272,8 @@ class WatchStream {
   }
 
   /**
-   * One answer for all watchers of the stream, and only if it is true: each has been told everything up to the revision
-   * in it, and none waits for a later one. Otherwise there is none; clients ask again.
+   * Sends one progress response for the whole stream, but only if every watcher is synced to the current revision and
+   * none starts at a later one. Otherwise it sends nothing, and the client must ask again.
    */
   #handleProgressRequest(): void {
     const { revision } = this.#context.replica.keyspace;
@@ -273,7 +282,10 @@ class WatchStream {
     this.#outbox.sendResponse(this.#response(NO_WATCH_ID, revision, {}));
   }
 
-  /** Looks at the watchers once a turn: there may be a million of them, and a client may ask thousands of times at once. */
+  /**
+   * Scans the watchers at most once per revision and event-loop iteration. A stream may have a million watchers, and a
+   * client may send thousands of progress requests at once.
+   */
   #areAllSynced(revision: number): boolean {
     if (this.#syncCache?.revision === revision) return this.#syncCache.allSynced;
     if (this.#syncCache === null) {
@@ -290,7 +302,10 @@ class WatchStream {
     return allSynced;
   }
 
-  /** With up to a tenth more, so that watchers made together are not told together. */
+  /**
+   * Schedules the next progress notification with up to 10% jitter, so that streams opened together are not notified
+   * together.
+   */
   #scheduleProgress(): void {
     if (this.#progressTimer !== null) return;
     const { clock, random, limits } = this.#context;
@@ -308,7 +323,7 @@ class WatchStream {
     for (const state of this.#watchers.values()) {
       if (!state.progressNotify) continue;
       hasSubscribers = true;
-      // Told of events since: it knows how far it has come.
+      // A watcher that received events during this interval already knows its revision.
       if (!state.hasRecentEvents && isSynced(state.watcher, revision) && this.#outbox.isEmpty) {
         this.#outbox.sendResponse(this.#response(state.id, revision, {}));
       }
@@ -339,12 +354,15 @@ class WatchStream {
   }
 }
 
-/** It has been told of everything up to this revision, and its start is not behind it. */
+/** Returns true if the watcher has received all events up to `revision` and does not start at a later revision. */
 function isSynced({ nextRevision, request }: Watcher, revision: number): boolean {
   return nextRevision === revision + 1 && request.startRevision <= revision;
 }
 
-/** etcd gives the reason of who may not watch as its library prints a status: clients look for these words. */
+/**
+ * Formats an error as grpc-go prints a status. etcd uses this format as the cancel reason of an unauthorized watch, and
+ * clients match the text.
+ */
 function formatGrpcStatus({ status, message }: QuorateError): string {
   const [name = ""] = Object.entries(GrpcStatus).find(([, code]) => code === status) ?? [];
   return `rpc error: code = ${name.charAt(0).toUpperCase()}${name.slice(1)} desc = ${message}`;

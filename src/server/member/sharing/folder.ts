@@ -11,7 +11,9 @@ export function folderOf(dataDir: string): string {
   return join(dataDir, "lock-shared");
 }
 
-/** `path` fits the system's length limit, and is valid in this process until it is closed. */
+/**
+ * A Unix socket address. `path` fits the system's length limit, and is valid in this process until `close` is called.
+ */
 export interface SocketAddress {
   readonly path: string;
   close(): Promise<void>;
@@ -26,7 +28,10 @@ export async function socketAddress(dataDir: string): Promise<SocketAddress> {
   return { path: location.socketPath("quorate.sock"), close: () => location.close() };
 }
 
-/** A socket is created with the umask's permissions, so only its folder protects it from the first moment. */
+/**
+ * Restricts a folder to its owner. A socket is created with the umask's permissions, so only its folder can protect it
+ * from the start.
+ */
 async function makePrivate(folder: string): Promise<void> {
   const stats = await fs.promises.lstat(folder);
   if (!stats.isDirectory()) throw wrongDirectory(`${folder} is not a directory: remove it`);
@@ -36,7 +41,10 @@ async function makePrivate(folder: string): Promise<void> {
   if ((stats.mode & 0o777) !== 0o700) await fs.promises.chmod(folder, 0o700);
 }
 
-/** Records the host's limits, so that a CLI command that hosts does not compact or refuse what the application keeps. */
+/**
+ * Saves the host's settings, so that a CLI command that becomes the host does not compact history or reject data that
+ * the application's limits allow.
+ */
 export async function saveSettings(dataDir: string, options: EmbeddedMemberOptions): Promise<void> {
   const file = settingsFile(dataDir);
   const text = JSON.stringify({ ...options, dataDir: undefined, logger: undefined });

@@ -1,8 +1,8 @@
 /**
- * Hosting the member of a shared data directory.
+ * Hosts the member of a shared data directory.
  *
- * Processes compete for a lock on the private folder, so that only the winner pays for starting a thread. The member
- * then takes the data directory's own lock as usual, which also excludes processes that do not share.
+ * Processes compete for a lock on the private folder, so that only the winner starts a thread. The member then takes
+ * the data directory's own lock as usual, which also excludes processes that do not use shared mode.
  */
 import { lockDirectory } from "../../../shared/node/directory-lock.ts";
 import { isBusy } from "../../persistence/errors.ts";
@@ -18,13 +18,16 @@ export interface Host {
 
 const running = new Set<MemberThread>();
 
-/** Without this, a host's exit would leave other processes' writes with an unknown outcome. */
+/**
+ * Finishes the socket requests in flight when the host exits. Otherwise other processes' writes would have an unknown
+ * outcome.
+ */
 function drainAll(): void {
   for (const thread of running) thread.drainSocketSync();
 }
 
 /**
- * @param settings null: those of the last host
+ * @param settings the member's options, or null to use those of the last host
  * @returns null if another process is the host, or is about to be
  * @throws DiskError EBUSY if a process has the directory open without sharing it; the errors of `MemberThread.start`
  */
@@ -43,7 +46,8 @@ export async function tryHosting(
     for (const undo of cleanUp.splice(0).reverse()) await undo();
   };
   try {
-    // Fails without the cost of a thread, which matters because survivors retry until the directory is free.
+    // Probes the lock before starting a thread. Failing must be cheap, because the remaining processes retry until the
+    // directory is free.
     await (await lockDirectory(dataDir)).release();
     const address = await socketAddress(dataDir);
     cleanUp.push(() => address.close());

@@ -6,12 +6,12 @@ import { listenOnPath } from "../../../shared/node/directory-lock.ts";
 import { connectionOver } from "../../../shared/node/network.ts";
 import type { CallTable } from "../server.ts";
 
-/** The longest that an unresponsive process can delay a takeover, ms. */
+/** The maximum time by which an unresponsive process can delay a takeover, in ms. */
 const DRAIN_MS = 500;
 
 /**
  * The caller holds the directory's lock, so a socket that is already at `path` is stale.
- * @returns a function that finishes the requests in flight, and refuses later ones so that they are safe to repeat
+ * @returns a function that finishes the requests in flight, and rejects later ones so that they are safe to retry
  */
 export async function serveSocket(
   path: string,

@@ -13,7 +13,7 @@ const RETRY_MS = 25;
 
 /** Connects to the host of a shared data directory, or becomes the host if there is none. */
 export class SharedDialler implements Dialler {
-  /** Changes when this process becomes the host, which `q.status()` then shows. */
+  /** The endpoint that `q.status()` shows. It changes when this process becomes the host. */
   endpoint: string;
   /** Called when this process can neither attach nor host, or its member has failed. */
   onFailed: (reason: QuorateError) => void = () => undefined;
@@ -23,14 +23,17 @@ export class SharedDialler implements Dialler {
   #host: Promise<Host | null> = Promise.resolve(null);
   #hasConnected = false;
 
-  /** @param settings null: host with those of the last host */
+  /** @param settings the member's options if this process becomes the host, or null to use those of the last host */
   constructor(dataDir: string, settings: EmbeddedMemberOptions | null) {
     this.endpoint = `shared:${dataDir}`;
     this.#dataDir = dataDir;
     this.#settings = settings;
   }
 
-  /** One attempt; the store repeats it. `timeoutMs` does not limit the member's start, which grows with the data. */
+  /**
+   * Makes one attempt; the store retries. `timeoutMs` does not apply to starting the member, which takes longer with
+   * more data.
+   */
   async dial(timeoutMs: number, signal?: AbortSignal): Promise<Channel> {
     try {
       const channel = await dialHost(this.#dataDir, timeoutMs, signal).catch(async (error: unknown) => {
@@ -70,8 +73,8 @@ export class SharedDialler implements Dialler {
 }
 
 /**
- * Another program, such as an offline backup, opened the directory between two hosts; or file descriptors or disk
- * space ran out.
+ * Returns true for errors that may clear on a retry: another program, such as an offline backup, opened the directory
+ * while it had no host, or file descriptors or disk space ran out.
  */
 function isTransient(error: unknown): boolean {
   const { code = "", cause }: NodeJS.ErrnoException = asError(error);
@@ -85,14 +88,14 @@ function isTransient(error: unknown): boolean {
 export async function dialHost(dataDir: string, timeoutMs: number, signal?: AbortSignal): Promise<Channel> {
   const address = await socketAddress(dataDir);
   try {
-    // An embedded member has no limit on responses either.
+    // The response size is unlimited, as it is for an embedded member.
     return await dialPath(address.path, `shared:${dataDir}`, { maxResponseBytes: 2 ** 31 - 1 }, timeoutMs, signal);
   } finally {
     await address.close();
   }
 }
 
-/** Like `dialHost`, but waits through a takeover. */
+/** Like `dialHost`, but waits for a takeover to complete. */
 export async function awaitHost(dataDir: string, timeoutMs: number): Promise<Channel> {
   const deadline = nodeClock.now() + timeoutMs;
   for (;;) {

@@ -23,10 +23,13 @@ import { directoryError, SharedDialler } from "./shared-dialler.ts";
 
 type ClientOptions = Partial<RemoteLimits> & { readonly user?: UserCredentials };
 
-/** Covers the recovery of a large data directory, ms. */
+/** The startup timeout in ms. It is long enough to recover a large data directory. */
 const START_TIMEOUT_MS = 120_000;
 
-/** Network listeners and peers would come and go with whichever process is the host. */
+/**
+ * Options that shared mode rejects, because network listeners and peer connections would depend on which process is the
+ * host.
+ */
 const NOT_SHAREABLE = [
   "initialCluster",
   "initialAdvertisePeerUrls",
@@ -44,7 +47,7 @@ const NOT_SHAREABLE = [
 ] as const;
 
 export class SharedStore extends RemoteStore {
-  /** Without symbolic links, which may point elsewhere by the time of a takeover. */
+  /** The data directory with symbolic links resolved, because a link may point elsewhere by the time of a takeover. */
   readonly dataDir: string;
   readonly #dialler: SharedDialler;
   #failure: Error | null = null;
@@ -52,7 +55,7 @@ export class SharedStore extends RemoteStore {
 
   /**
    * Opens a directory whose private folder exists.
-   * @param settings of the member while this process hosts it; null: those of the last host
+   * @param settings the member's options while this process hosts it, or null to use those of the last host
    */
   static async open(
     dataDir: string,
@@ -100,7 +103,7 @@ export class SharedStore extends RemoteStore {
   }
 }
 
-/** `startStore` for `shared: true`. The caller has checked the options' types. */
+/** Implements `startStore` for `shared: true`. The caller has already checked the options' types. */
 export async function startSharedStore(options: StartStoreOptions): Promise<SharedStore> {
   const { timeoutMs, watchBufferBytes, signal, ...settings } = options;
   assertShareable(settings);
@@ -135,7 +138,10 @@ function assertShareable(settings: EmbeddedMemberOptions): void {
   );
 }
 
-/** An attached process would otherwise find the conflict only when it takes over. */
+/**
+ * Checks that the directory uses `engine`. An attached process would otherwise detect a mismatch only when it takes
+ * over.
+ */
 async function assertEngine(dataDir: string, engine: string): Promise<void> {
   const identity = await readIdentityFile(nodeDisk, dataDir);
   if (typeof identity === "string" || identity.engine.startsWith(engine)) return;

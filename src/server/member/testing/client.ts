@@ -1,4 +1,4 @@
-/** A client on @grpc/grpc-js that speaks raw messages, or those of the generated code, to a server under test. */
+/** A test client built on @grpc/grpc-js. It sends raw bytes or generated protobuf messages to the server under test. */
 import {
   create,
   type DescMessage,
@@ -10,7 +10,7 @@ import {
 import { Client, type ClientDuplexStream, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import type { Address } from "../../../environment.ts";
 
-/** What a call ended with: gRPC's code and text. */
+/** The gRPC status code and message of a failed call. */
 export interface Failure {
   readonly code: number;
   readonly details: string;
@@ -29,7 +29,7 @@ export class TestClient {
     });
   }
 
-  /** Resolves to the answer's bytes, or to how it failed. */
+  /** Makes a unary call, and resolves to the response bytes or the failure. */
   raw(path: string, request: Uint8Array, metadata: Record<string, string> = {}): Promise<Uint8Array | Failure> {
     return new Promise((resolve) => {
       this.#client.makeUnaryRequest(path, asBuffer, asIs, request, metadataOf(metadata), (error, response) => {
@@ -51,7 +51,7 @@ export class TestClient {
     return fromBinary(output, response);
   }
 
-  /** How a call fails. @throws Error if it does not */
+  /** Makes a call that is expected to fail, and returns the failure. @throws Error if the call succeeds */
   async failure<I extends DescMessage>(
     path: string,
     input: I,
@@ -63,7 +63,7 @@ export class TestClient {
     return response;
   }
 
-  /** All messages of a server's stream, and how it ended if not well. */
+  /** Collects all messages of a server stream. `failure` is null if the stream ended normally. */
   stream(
     path: string,
     request: Uint8Array,
@@ -95,7 +95,7 @@ export class TestClient {
   }
 }
 
-/** A stream each way, whose answers are taken one by one. */
+/** A bidirectional stream whose responses are read one at a time. */
 export class TestStream<I extends DescMessage, O extends DescMessage> {
   readonly call: ClientDuplexStream<Uint8Array, Buffer>;
   readonly #input: I;
@@ -127,7 +127,7 @@ export class TestStream<I extends DescMessage, O extends DescMessage> {
     this.call.write(toBinary(this.#input, create(this.#input, message)));
   }
 
-  /** The next message. @throws Error if the stream ends before */
+  /** Returns the next message. @throws Error if the stream ends or fails first */
   async next(): Promise<MessageShape<O>> {
     for (;;) {
       const message = this.#received.shift();
@@ -138,12 +138,12 @@ export class TestStream<I extends DescMessage, O extends DescMessage> {
     }
   }
 
-  /** Messages that came and were not taken. */
+  /** The number of received messages that have not been read. */
   get unread(): number {
     return this.#received.length;
   }
 
-  /** How the stream failed. */
+  /** Waits for the stream to fail, and returns the failure. */
   async failed(): Promise<Failure> {
     while (this.#failure === null) await this.#waitForChange();
     return this.#failure;

@@ -1,6 +1,6 @@
 /**
- * A replica without a log: commands are applied to a real keyspace in the next turn. What a service sees of a cluster
- * (leader, learner, refusals) is set by the test.
+ * A replica without a log, which applies commands to a real keyspace in the next event-loop iteration. The test
+ * controls the cluster state that services see: the leader, learner status and errors.
  */
 
 import type { Clock, ClusterId, MemberId } from "../../../environment.ts";
@@ -24,9 +24,9 @@ export class FakeReplica implements Replica {
   readonly watches: WatchHub;
   readonly lessor: Lessor = new Lessor();
   readonly counters: ReplicaCounters = Object.assign(new ReplicaCounters(), { leaderChanges: 3 });
-  /** Answers all proposals and linearizable reads with this error. */
+  /** If set, all proposals, linearizable reads and lease renewals fail with this error. */
   failWith: QuorateError | null = null;
-  /** Linearizable reads answered, which a test of serializable ones wants to stay 0. */
+  /** The number of linearizable reads served. Serializable reads do not count. */
   reads = 0;
   readonly proposed: Uint8Array[] = [];
   transferredTo: MemberId | null = null;
@@ -54,7 +54,7 @@ export class FakeReplica implements Replica {
     return this.keyspace.auth;
   }
 
-  /** Sets what the cluster looks like from here. */
+  /** Sets the leader or this member's learner status, and notifies the status listeners. */
   setStatus(status: { leader?: MemberId; learner?: boolean }): void {
     if (status.leader !== undefined) this.#leader = status.leader;
     if (status.learner !== undefined) this.#learners = status.learner ? [this.memberId] : [];
@@ -104,7 +104,7 @@ export class FakeReplica implements Replica {
     });
   }
 
-  /** Applies a command at once, as the log would. */
+  /** Applies a command synchronously, as if it had been committed. */
   apply(command: Uint8Array): CommandResult {
     const { keyspace, watches, lessor } = this;
     this.proposed.push(command);
@@ -121,7 +121,7 @@ export class FakeReplica implements Replica {
     return result;
   }
 
-  /** Goes on from another state, as after a snapshot. */
+  /** Replaces the keyspace, as installing a snapshot does. */
   install(keyspace: Keyspace): void {
     this.keyspace = keyspace;
     this.watches.replaceSource(keyspace);

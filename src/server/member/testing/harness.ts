@@ -1,4 +1,7 @@
-/** A server on a loopback port, over a fake replica on a real keyspace, with a clock that the test moves. */
+/**
+ * Test harness: a server on a loopback port, backed by a fake replica with a real keyspace and a manually advanced
+ * clock.
+ */
 import type { Address, Clock, Environment, Scheduled } from "../../../environment.ts";
 import { nodeEnvironment } from "../../../shared/node/environment.ts";
 import type { Member } from "../../state-machine/members.ts";
@@ -6,7 +9,7 @@ import { type RunningServer, type ServerOptions, startServer } from "../server.t
 import { TestClient } from "./client.ts";
 import { FakeReplica } from "./fake-replica.ts";
 
-/** Stands still until moved, but lets turns of the event loop pass. */
+/** A clock whose time changes only in `advance`. `soon` and `afterEvent` use the real event loop. */
 export class SteppedClock implements Clock {
   #now = 1_000;
   #timers: { at: number; run: () => void }[] = [];
@@ -37,7 +40,7 @@ export class SteppedClock implements Clock {
     queueMicrotask(run);
   }
 
-  /** Lets this many milliseconds pass at once, and runs what falls due. */
+  /** Advances the clock by `ms`, and runs the timers that become due. */
   advance(ms: number): void {
     const end = this.#now + ms;
     for (;;) {
@@ -60,7 +63,7 @@ export interface Harness {
   readonly environment: Environment;
 }
 
-/** Runs a test against a server, and takes everything down behind it. */
+/** Runs a test against a new server, and closes the client and the server afterwards. */
 export async function withServer(
   test: (harness: Harness) => Promise<void>,
   options: ServerOptions = {},

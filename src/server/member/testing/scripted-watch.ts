@@ -1,4 +1,4 @@
-/** The watch service on calls that a test drives by hand. */
+/** Runs the Watch service on a call that the test controls directly. */
 import assert from "node:assert/strict";
 import { fromBinary } from "@bufbuild/protobuf";
 import type { Clock } from "../../../environment.ts";
@@ -9,7 +9,7 @@ import type { BidiCall } from "../grpc-listener.ts";
 import { watchMethods } from "../services/watch.ts";
 import type { FakeReplica } from "./fake-replica.ts";
 
-/** A stream without a connection: the test says when a message, the end of messages, or room comes. */
+/** A stream without a connection. The test triggers incoming messages, the half-close and drain events. */
 export class ScriptedCall implements BidiCall {
   readonly path = "/etcdserverpb.Watch/Watch";
   readonly cancelled = false;

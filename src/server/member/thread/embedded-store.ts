@@ -9,15 +9,15 @@ import type { MemberThread } from "./member-thread.ts";
 import { PortChannel } from "./port-channel.ts";
 
 /**
- * A store in a member of this very process: all that a remote store promises, over one channel that lasts as long as the
- * member. When it ends, so does the store, with the reason.
+ * A store backed by a member in this process. It gives the same guarantees as a remote store, over one channel that
+ * lasts as long as the member. If the member fails, the store fails with the same reason.
  */
 export class EmbeddedStore extends RemoteStore {
   readonly #thread: MemberThread;
   readonly #channel: PortChannel;
   #closing: Promise<void> | null = null;
 
-  /** @throws QuorateError INVALID_ARGUMENT naming the option that cannot be used */
+  /** @throws QuorateError INVALID_ARGUMENT naming the invalid option */
   constructor(thread: MemberThread, limits: Partial<RemoteLimits>) {
     const port = thread.calls;
     const channel = new PortChannel(`embedded:${thread.dataDir}`, port, nodeClock);

@@ -1,12 +1,16 @@
 /**
- * The main file of the room: a whole member in a thread of the program that uses it.
+ * Runs a complete member in a worker thread of the application's process.
  *
- *     program ── EmbeddedStore ── PortChannel ═══ port ═══ PortDoor ── gate ── services ── replica     (its thread)
- *                    MemberThread ─────────── its life ─────────── worker.ts
+ *     application thread                                member thread
+ *     EmbeddedStore ── PortChannel ═══ call port ═══    PortServer ── interceptor ── services ── replica
+ *     MemberThread ─────────── lifecycle messages ──    worker.ts
  *
- * For: a member that keeps its leadership and its leases whatever the program's own event loop does, since it has its
- * own. Promises: a member that ends takes nothing of the program with it, and says why; an idle one keeps no process
- * from ending; one that is stopped hands over first. Must not know what calls mean.
+ * The member has its own event loop, so it keeps its leadership and leases even if the application blocks its event
+ * loop.
+ *
+ * A member that fails reports the reason and does not crash the application. An idle member does not keep the process
+ * alive. A member that is stopped transfers leadership first. This module must not depend on the meaning of individual
+ * calls.
  */
 import type { MessagePort, Worker } from "node:worker_threads";
 import { storeErrors } from "../../../client/connection/errors.ts";
@@ -21,12 +25,12 @@ import { withOptionNames } from "./options.ts";
 import { type FromThread, STOP, type ThreadConfig, type ToThread } from "./protocol.ts";
 import { deserializeError } from "./serialized-error.ts";
 
-/** Longer than a member needs to hand leadership over and to write what is left. */
+/** The shutdown timeout. It is longer than a member needs to transfer leadership and finish its pending writes. */
 const STOP_TIMEOUT_MS = 15_000;
 const HEAP_REMEDY =
   "start Node with a larger --max-old-space-size, then delete data or lower quotaBackendBytes and historyBudgetBytes";
 
-/** For a program without a logger: a full disk or a stopped member must not go unnoticed. */
+/** Used if the application has no logger, so that a full disk or a stopped member does not go unnoticed. */
 const WARNING_LOGGER: Logger = {
   ...nullLogger,
   error: (_fields, message) => warnOnce(message, "QUORATE_MEMBER_ERROR"),
@@ -34,21 +38,24 @@ const WARNING_LOGGER: Logger = {
 
 export class MemberThread {
   readonly dataDir: string;
-  /** The program's end of the way for calls. It holds no process unless it is told to. */
+  /**
+   * The application's end of the message port for calls. `EmbeddedStore` refs it only while busy, so that an idle
+   * member does not keep the process alive.
+   */
   readonly calls: MessagePort;
   readonly #worker: Worker;
   readonly #logger: Logger;
   readonly #exited = Promise.withResolvers<void>();
   readonly #started = Promise.withResolvers<void>();
   #onFailed: ((reason: QuorateError) => void) | null = null;
-  /** Why it ended, or is about to, without having been told to. */
+  /** The reason why the member failed or is about to exit unexpectedly. Null if it has not failed. */
   #reason: QuorateError | null = null;
   #stopping: Promise<void> | null = null;
   #hasStarted = false;
 
   /**
-   * Resolves when the member runs, whether or not it has found the others.
-   * @throws QuorateError what is wrong with the options, the data directory or the cluster; `ABORTED`; `MEMBER_FAILED`
+   * Resolves once the member is running, whether or not it has reached its peers.
+   * @throws QuorateError for a problem with the options, the data directory or the cluster; `ABORTED`; `MEMBER_FAILED`
    */
   static async start(
     options: MemberOptions,
@@ -84,7 +91,7 @@ export class MemberThread {
     this.#logger = logger ?? WARNING_LOGGER;
     this.#worker = launch(script, config);
     this.#worker.on("message", (message: FromThread) => this.#handleMessage(message));
-    // It could not be loaded, or its heap was full.
+    // Emitted if the script could not be loaded or the thread ran out of heap.
     this.#worker.on("error", (error) =>
       this.#fail(this.#failureError(isError(error) ? error : new Error(String(error)))),
     );
@@ -94,19 +101,22 @@ export class MemberThread {
     port1.once("close", () => this.#worker.ref());
   }
 
-  /** Calls `handle` once, when the member has ended without having been told to. */
+  /** Calls `handle` once if the member exits without `stop` having been called. */
   onFailed(handle: (reason: QuorateError) => void): void {
     this.#onFailed = handle;
     if (this.#reason !== null) handle(this.#reason);
   }
 
-  /** Lets the member hand over, finish and end. One that takes too long is cut off: nothing acknowledged is lost. */
+  /**
+   * Stops the member gracefully, transferring leadership first. After a timeout the thread is terminated, which loses
+   * no acknowledged write.
+   */
   stop(): Promise<void> {
     this.#stopping ??= stayAlive(this.#stop());
     return this.#stopping;
   }
 
-  /** Blocks until the requests in flight on the Unix socket are finished. For the process's `exit` event. */
+  /** Blocks until the requests in flight on the Unix socket have finished. Intended for the process's `exit` event. */
   drainSocketSync(): void {
     if (this.#reason !== null || this.#stopping !== null) return;
     const drained = new Int32Array(new SharedArrayBuffer(4));
@@ -147,20 +157,20 @@ export class MemberThread {
     void this.#worker.terminate();
   }
 
-  /** The first reason is the one that counts: others follow from it. */
+  /** Records and reports a failure. Only the first reason is kept, because later failures are its consequences. */
   #fail(reason: QuorateError): void {
     if (this.#reason !== null) return;
     this.#reason = reason;
     const wasStopping = this.#stopping !== null;
     this.#onFailed?.(reason);
     this.#onFailed = null;
-    // Before that, `start` rejects with it.
+    // A failure during startup is not logged, because `start` rejects with it.
     if (this.#hasStarted) this.#logger.error({}, `${wasStopping ? "could not stop cleanly: " : ""}${reason.message}`);
   }
 
   #onExit(code: number): void {
     if (this.#stopping === null) this.#fail(this.#failureError(new Error(`its thread exited with code ${code}`)));
-    // Only now is its data directory free again.
+    // Reject only after the thread has exited, because the data directory is locked until then.
     if (this.#reason !== null) this.#started.reject(this.#reason);
     this.calls.close();
     this.#exited.resolve();
@@ -173,7 +183,10 @@ export class MemberThread {
   }
 }
 
-/** Runs the bundled script. Passing that to `eval` directly would parse it twice, and leave it unnamed in stack traces. */
+/**
+ * Runs the bundled script. Passing the script to `eval` directly would parse it twice, and leave it unnamed in stack
+ * traces.
+ */
 const LOADER = `
   const { workerData } = process.getBuiltinModule("node:worker_threads");
   process.getBuiltinModule("node:vm").compileFunction(workerData.script, [], { filename: "quorate-member.js" })();

@@ -20,7 +20,7 @@ const message = fc
   );
 const batch = fc.array(fc.tuple(message, fc.uint8Array({ maxLength: 1_500, size: "max" })), { minLength: 1 });
 
-test("the messages of one event travel as one parcel, in order, each with its own bytes", async (t) => {
+test("messages added during one event are sent as one batch, in order, each with its own bytes", async (t) => {
   const { port1, port2 } = new MessageChannel();
   t.after(() => port1.close());
   const parcels = new MessageBatcher<Message>(port1, { afterEvent: queueMicrotask });

@@ -9,12 +9,12 @@ import type { MessagePort } from "node:worker_threads";
 import type { Clock } from "../../../environment.ts";
 import type { FromApplication, FromMember } from "./protocol.ts";
 
-/** Encoded messages: a Latin-1 string if they are small, otherwise a transferred buffer. */
+/** A batch of encoded messages: a Latin-1 string if it is small, otherwise a transferred buffer. */
 export type MessageBatch = string | ArrayBuffer;
 
 type AnyMessage = FromApplication | FromMember;
 
-/** Messages whose only field is the ID. All others have the kind -1 and are sent as JSON. */
+/** Message types whose only field is the ID. All other messages are encoded as JSON, with kind -1. */
 const KINDS: readonly AnyMessage["is"][] = ["request", "cancel", "reply", "answer", "reopen"];
 const HEADER_BYTES = 17;
 const MAX_STRING_BYTES = 4096;
@@ -33,7 +33,7 @@ export class MessageBatcher<Message extends AnyMessage> {
     this.#clock = clock;
   }
 
-  /** `bytes` are copied before this event-loop iteration ends. */
+  /** Adds a message to the batch. `bytes` is copied before the current event-loop iteration ends. */
   add(message: Message, bytes: Uint8Array = NOTHING): void {
     if (this.#size === 0) this.#clock.afterEvent(this.flush);
     const kind = KINDS.indexOf(message.is);
@@ -65,7 +65,7 @@ export class MessageBatcher<Message extends AnyMessage> {
   };
 }
 
-/** Calls `take` with each message of a parcel, in order. */
+/** Calls `take` with each message of a batch, in order. */
 export function unpack<Message extends AnyMessage>(
   batch: MessageBatch,
   take: (message: Message, bytes: Uint8Array) => void,

@@ -55,7 +55,10 @@ const compaction: Rule = (value, call, name) => {
   );
 };
 
-/** Of `start()`. An unknown key is rejected: a member that ignores one may bootstrap the wrong cluster. */
+/**
+ * Rules for the options of `start()`. Unknown keys are rejected, because ignoring a misspelled option could bootstrap
+ * the wrong cluster.
+ */
 export const EMBEDDED_MEMBER: Spec<MemberOptions> = {
   [STRICT]: true,
   name: memberName,
@@ -127,7 +130,10 @@ export const EMBEDDED_MEMBER: Spec<MemberOptions> = {
 
 const addresses = is.arrayOf(is.text);
 
-/** Of `startMember()`, which has no defaults and no recommended ranges. The member reports unusable settings as `CONFIG`. */
+/**
+ * Rules for the options of `startMember()`, which has no defaults and no recommended ranges. The member reports
+ * unusable settings as `CONFIG`.
+ */
 export const MEMBER: Spec<MemberOptions> = {
   ...EMBEDDED_MEMBER,
   [STRICT]: false,

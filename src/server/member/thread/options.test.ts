@@ -5,8 +5,8 @@ import { memberOptions, withOptionNames } from "./options.ts";
 
 const three = ["a", "b", "c"].map((name, at) => ({ name, peerUrls: [`http://10.0.0.${at + 1}:2380`] }));
 
-describe("what is taken where nothing is said", () => {
-  test("a member that is alone listens nowhere, and its data is beside the program", () => {
+describe("defaults", () => {
+  test("a single member opens no listeners, and stores its data in ./data", () => {
     const { dataDir, logger, ...others } = memberOptions({});
     assert.equal(dataDir, join(process.cwd(), "data"));
     assert.equal(logger, undefined);
@@ -22,7 +22,7 @@ describe("what is taken where nothing is said", () => {
     });
   });
 
-  test("one of several finds its URLs in the list of all", () => {
+  test("a member of a larger cluster takes its peer URLs from initialCluster", () => {
     const options = memberOptions({ name: "b", initialCluster: three, listenClientUrls: ["http://10.0.0.2:2379"] });
     assert.deepEqual(options.listenPeerUrls, ["http://10.0.0.2:2380"]);
     assert.deepEqual(options.initialAdvertisePeerUrls, ["http://10.0.0.2:2380"]);
@@ -33,7 +33,7 @@ describe("what is taken where nothing is said", () => {
   });
 });
 
-test("what a member says of flags is said of options, and commands stay as they are", () => {
+test("flag names in a message are replaced with option names, and suggested commands are unchanged", () => {
   const message =
     "--engine is paxos; start it with --initial-cluster-state existing, or run: quorate member add a --peer-urls=u";
   assert.equal(
@@ -42,7 +42,7 @@ test("what a member says of flags is said of options, and commands stay as they 
   );
 });
 
-describe("what cannot be used is refused by its name", () => {
+describe("invalid options are rejected with an error that names the option", () => {
   const cases: readonly (readonly [string, Readonly<Record<string, unknown>>, RegExp])[] = [
     ["an unknown option", { datadir: "x" }, /^start: unknown option "datadir": use dataDir$/],
     ["an empty dataDir", { dataDir: "" }, /^start: dataDir is "": give a string that is not blank$/],

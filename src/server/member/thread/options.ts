@@ -1,4 +1,4 @@
-/** What an embedded member is told, and what it takes where it is told nothing. */
+/** The options of an embedded member, and their defaults. */
 
 import { resolve } from "node:path";
 import { storeErrors } from "../../../client/connection/errors.ts";
@@ -44,10 +44,15 @@ const DEFAULT_DIRECTORY = "./data";
 const DEFAULT_TOKEN = "quorate-cluster";
 const DEFAULT_ELECTION_MS = 1_000;
 const DEFAULT_HEARTBEAT_MS = 100;
-/** An election must not be begun because of one heartbeat that is late. */
+/**
+ * The minimum ratio of election timeout to heartbeat interval, so that one late heartbeat cannot trigger an election.
+ */
 const HEARTBEATS_PER_ELECTION = 5;
 
-/** @throws QuorateError INVALID_ARGUMENT naming the option that cannot be used */
+/**
+ * Validates the options and fills in the defaults.
+ * @throws QuorateError INVALID_ARGUMENT naming the invalid option
+ */
 export function memberOptions(given: EmbeddedMemberOptions): MemberOptions {
   const options = checkOptions("start", given, EMBEDDED_MEMBER);
   const { initialCluster, initialClusterState = "new", listenClientUrls = [] } = options;
@@ -77,7 +82,7 @@ export function memberOptions(given: EmbeddedMemberOptions): MemberOptions {
   return {
     ...options,
     name,
-    // The program may change its directory later.
+    // Use an absolute path, because the application may change its working directory later.
     dataDir: dataDirOf(options),
     listenClientUrls,
     advertiseClientUrls,
@@ -94,11 +99,13 @@ export function dataDirOf({ dataDir = DEFAULT_DIRECTORY }: EmbeddedMemberOptions
   return resolve(dataDir);
 }
 
-/** What a member says of flags, said of options: `--initial-cluster-state` is `initialClusterState`. */
+/**
+ * Replaces flag names in a message with option names, for example `--initial-cluster-state` with `initialClusterState`.
+ */
 export function withOptionNames(text: string): string {
   return text.replace(/--([a-z][a-z0-9-]*)/g, (written, flag: string) => {
     const option = flag.replace(/-([a-z])/g, (_dash, letter: string) => letter.toUpperCase());
-    // Messages use --data-dir in commands to run.
+    // Keep --data-dir, because messages use it in suggested shell commands.
     return option !== "dataDir" && Object.hasOwn(EMBEDDED_MEMBER, option) ? option : written;
   });
 }
@@ -115,7 +122,7 @@ function ownUrls(name: string, cluster: readonly InitialMember[]): readonly stri
   throw storeErrors.invalidArgument(`name is "${name}", but initialCluster names ${namesIn(cluster)}: add this member`);
 }
 
-/** Others cannot go to an address that only means "all of this machine", nor to a port that is not chosen yet. */
+/** Rejects URLs that other machines cannot connect to: wildcard addresses and port 0. */
 function rejectUnreachable(name: string, source: string, urls: readonly string[]): void {
   const wrong = urls.find((url) => {
     if (socketPathOf(url) !== null) return false;

@@ -1,4 +1,4 @@
-/** One call of the program, as the services of its member see it. */
+/** The server side of one call from the application, as the member's services see it. */
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { Flow } from "../../../shared/grpc/fair-queue.ts";
@@ -8,7 +8,7 @@ import { type FromMember, type Metadata, REPLY_COST, WINDOW_BYTES } from "./prot
 
 export interface PortCallContext {
   readonly clock: Pick<Clock, "soon">;
-  /** Where large answers wait for their turn. */
+  /** The fair-queue flow in which large responses wait to be built. */
   readonly flow: Flow;
   sendEnd(message: FromMember, bytes?: Uint8Array): void;
   onClosed(id: number): void;
@@ -21,11 +21,11 @@ export class PortCall implements BidiCall {
   readonly #metadata: Metadata;
   readonly #context: PortCallContext;
   #isClosed = false;
-  /** A call that takes one request has it. */
+  /** Whether a unary or server-streaming call has received its single request. */
   #hasRequest = false;
   #isPaused = false;
   #waiting: Uint8Array[] = [];
-  /** Of its replies, what the program has not taken yet. */
+  /** Bytes of responses that the application has not consumed yet, including `REPLY_COST` for each. */
   #unconsumedBytes = 0;
   #onCancel: (() => void)[] = [];
   #onMessage: ((message: Uint8Array) => void) | null = null;
@@ -80,7 +80,8 @@ export class PortCall implements BidiCall {
     else {
       const { status, message: text } = error;
       const sendEnd = (): void => this.#context.sendEnd({ is: "end", id: this.#id, error: { status, text } });
-      // When a member fails, so do its calls, and before: the program shall hear of the reason first.
+      // A failing member fails its calls before it reports its own failure. Defer the error, so that the application
+      // learns the cause first.
       this.#context.clock.soon(sendEnd);
     }
     this.#close();
@@ -90,7 +91,7 @@ export class PortCall implements BidiCall {
     this.#onMessage = handle;
   }
 
-  /** Never: a program cancels a stream that it wants no more of. */
+  /** Does nothing, because the application cancels streams instead of half-closing them. */
   onEnd(): void {}
 
   pause(): void {
@@ -106,7 +107,7 @@ export class PortCall implements BidiCall {
     }
   }
 
-  /** From here on: what the door says. */
+  /** Starts the call. This and the following public methods are called by `PortServer`. */
   begin(): void {
     const method = this.#method;
     if (method.kind === "bidi") this.#guarded(() => method.handle(this));
@@ -159,7 +160,7 @@ export class PortCall implements BidiCall {
     for (const handle of handlers) this.#guarded(handle);
   }
 
-  /** Runs a service's code. What it throws is its call's misfortune, and nobody else's. */
+  /** Runs service code. An exception fails only this call. */
   #guarded(run: () => void): void {
     try {
       run();

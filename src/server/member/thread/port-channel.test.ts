@@ -1,4 +1,4 @@
-/** Both ends of the port, with services that are made for the case. */
+/** Tests both ends of the message port together, using stub services. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { describe, test } from "node:test";
@@ -17,7 +17,7 @@ import { WINDOW_BYTES } from "./protocol.ts";
 const NOTHING = new Uint8Array(0);
 const MAX_RECEIVE_BYTES = 4 * WINDOW_BYTES;
 
-/** Texts as messages. */
+/** Returns a method whose messages are UTF-8 strings. Decoding "nonsense" throws. */
 function method(path: string): WireMethod<string, string> {
   return {
     path,
@@ -60,7 +60,7 @@ const echo: Method = {
     respond(null, utf8(`${call.metadata("who")}: ${new TextDecoder().decode(request)}`)),
 };
 
-/** Never answers; tells of its calls. */
+/** Returns a method that never responds, and a promise of its first call. */
 function silent(): { method: Method; started: Promise<Call> } {
   const started = Promise.withResolvers<Call>();
   return {
@@ -81,7 +81,7 @@ function refusing(error: () => Error): Method {
 }
 
 describe("a call", () => {
-  test("has its own answer, with what was sent beside it", async () => {
+  test("gets its own response, and passes its metadata to the service", async () => {
     await using fixture = setUp(echo);
     const texts = Array.from({ length: 100 }, (_, i) => String(i));
     const responses = await Promise.all(
@@ -94,7 +94,7 @@ describe("a call", () => {
     assert.equal(fixture.server.calls, 0);
   });
 
-  test("that is refused has etcd's code by its text", async () => {
+  test("that is rejected gets the error code that matches etcd's message", async () => {
     await using fixture = setUp(refusing(etcdErrors.keyNotProvided));
     const failure = await failed(fixture.channel.call(method("/refusing"), "", { timeoutMs: 5_000 }));
     assert.deepEqual(
@@ -103,7 +103,7 @@ describe("a call", () => {
     );
   });
 
-  test("whose service throws, or that nobody serves, ends", async () => {
+  test("fails if its service throws, its method is unknown or its request is too large", async () => {
     const throwing: Method = {
       kind: "unary",
       path: "/throwing",
@@ -122,7 +122,7 @@ describe("a call", () => {
     assert.equal(failure.code, "REQUEST_TOO_LARGE");
   });
 
-  test("that is late or given up is rejected at once, and its service told", async () => {
+  test("that times out or is aborted rejects immediately, and its service is notified", async () => {
     const { method: never, started } = silent();
     await using fixture = setUp(never);
     const late = failed(fixture.channel.call(method("/silent"), "", { timeoutMs: 20 }));
@@ -141,7 +141,7 @@ describe("a call", () => {
     assert.equal(alreadyAborted.mayHaveArrived, false);
   });
 
-  test("whose request or answer cannot be coded says so", async () => {
+  test("fails if its request cannot be encoded or its response cannot be decoded", async () => {
     await using fixture = setUp({
       kind: "unary",
       path: "/n",
@@ -159,7 +159,7 @@ describe("a call", () => {
     assert.deepEqual([unsent.code, unsent.mayHaveArrived], ["INVALID_ARGUMENT", false]);
   });
 
-  test("whose member is lost may have arrived; one after that has not", async () => {
+  test("in flight when the member fails may have arrived; a later call has not", async () => {
     const { method: never, started } = silent();
     await using fixture = setUp(never);
     const reasons: string[] = [];
@@ -178,7 +178,7 @@ describe("a call", () => {
   });
 });
 
-test("what has come is heard before its turn, in its order", async () => {
+test("poll() synchronously delivers the queued messages, in order", async () => {
   await using fixture = setUp(echo);
   const received: string[] = [];
   const first = fixture.channel.call(method("/echo"), "1", { timeoutMs: 5_000 }).then((text) => received.push(text));
@@ -233,7 +233,7 @@ describe("a stream", () => {
     assert.deepEqual(seen, ["A", "B", "C", null]);
   });
 
-  test("ends with an error when a service refuses, an answer cannot be read, or the member is lost", async () => {
+  test("ends with an error if the service fails it, a response cannot be decoded, or the member fails", async () => {
     await using fixture = setUp(
       bidi((call) =>
         call.onMessage((bytes) => {
@@ -265,7 +265,7 @@ describe("a stream", () => {
     await delay(1);
   });
 
-  test("is held back at the member while its program does not take it", async () => {
+  test("applies backpressure to the member while the application does not consume responses", async () => {
     const chunk = new Uint8Array(WINDOW_BYTES / 8);
     const CHUNKS = 64;
     let written = 0;
@@ -299,7 +299,7 @@ describe("a stream", () => {
     assert.deepEqual([written, consumed], [CHUNKS, CHUNKS]);
   });
 
-  test("that its service pauses gives it nothing until it goes on", async () => {
+  test("delivers no requests to a paused service until it resumes", async () => {
     const calls: BidiCall[] = [];
     const seen: string[] = [];
     await using fixture = setUp(
@@ -321,7 +321,7 @@ describe("a stream", () => {
     assert.deepEqual(seen, ["1", "2", "3"]);
   });
 
-  test("that is cancelled is over at the member, and silent here", async () => {
+  test("that is cancelled is closed on the member, and emits no further events", async () => {
     const started = Promise.withResolvers<BidiCall>();
     await using fixture = setUp(bidi((call) => started.resolve(call)));
     const stream = fixture.channel.open(method("/bidi"), {
@@ -338,7 +338,7 @@ describe("a stream", () => {
   });
 });
 
-test("answers that take long are made in turn, so that the member hears others in between", async () => {
+test("slow responses are built in time slices, so that the member can handle other work in between", async () => {
   const { port1, port2 } = new MessageChannel();
   const pending: (() => void)[] = [];
   let built = 0;
@@ -366,8 +366,8 @@ test("answers that take long are made in turn, so that the member hears others i
   port1.close();
 });
 
-describe("a door that closes", () => {
-  test("lets calls finish, takes no more, and cuts what is left", async () => {
+describe("closing the server", () => {
+  test("lets calls in flight finish, and rejects new calls", async () => {
     const { port1, port2 } = new MessageChannel();
     const responders: (() => void)[] = [];
     const slow: Method = {
@@ -394,7 +394,7 @@ describe("a door that closes", () => {
     port1.close();
   });
 
-  test("does not wait longer than it may", async () => {
+  test("cancels the remaining calls after the drain timeout", async () => {
     const { method: never, started } = silent();
     const { port1, port2 } = new MessageChannel();
     const server = new PortServer({

@@ -1,4 +1,7 @@
-/** The program's end of the port to its member: a channel like that over a socket, to a member that is always near. */
+/**
+ * The application's end of the message port to its embedded member. It implements the same `Channel` interface as a
+ * socket connection.
+ */
 
 import type { MessagePort } from "node:worker_threads";
 import {
@@ -31,7 +34,10 @@ export class PortChannel implements Channel {
   #onLost: ((reason: Error) => void) | null = null;
   #isDispatching = false;
 
-  /** @param endpoint for people; the port is closed by its owner */
+  /**
+   * @param endpoint the name shown in error messages and status output
+   * @param port not closed by this channel; its owner must close it
+   */
   constructor(endpoint: string, port: MessagePort, clock: Clock) {
     this.endpoint = endpoint;
     this.#port = port;
@@ -80,7 +86,7 @@ export class PortChannel implements Channel {
         lost: end,
       });
       this.#batcher.add({ is: "request", id }, bytes);
-      // After the request has left, so that the member works meanwhile.
+      // Set up the timer and the abort listener after the request is sent, so that the member can work in parallel.
       this.#clock.afterEvent(() => {
         if (!this.#calls.has(id)) return;
         if (signal?.aborted === true) return abort();
@@ -111,9 +117,9 @@ export class PortChannel implements Channel {
     this.#onLost = handle;
   }
 
-  /** Takes what has come already, before its turn. Whether there was anything. */
+  /** Synchronously handles the messages that are already queued on the port. Returns true if there were any. */
   poll(): boolean {
-    // Within a message, what came later has to wait for the rest of it.
+    // Do not poll from within a handler, because later batches must wait for the rest of the current batch.
     if (this.#isDispatching || this.#closeReason !== null) return false;
     let received = false;
     for (;;) {
@@ -124,7 +130,7 @@ export class PortChannel implements Channel {
     }
   }
 
-  /** The member is gone. */
+  /** Fails all open calls and reports the channel as lost. Called when the member has failed. */
   fail(reason: Error): void {
     if (this.#closeReason !== null) return;
     this.#end(reason);
@@ -166,7 +172,7 @@ export class PortChannel implements Channel {
 
   #handleMessage(message: FromMember, bytes: Uint8Array): void {
     const call = this.#calls.get(message.id);
-    // It was given up.
+    // The call was cancelled or timed out.
     if (call === undefined) return;
     switch (message.is) {
       case "reply":

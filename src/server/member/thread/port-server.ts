@@ -1,7 +1,7 @@
 /**
- * The door to a member for the program in whose process it runs: the same calls as behind the gRPC door, over a port
- * between threads. No client is dead or hostile here, but one may be slow: a program that does not turn holds its
- * streams back, and costs no more than their windows.
+ * Serves the application that embeds the member. It offers the same methods as the gRPC server, over a message port
+ * between threads. The client cannot be dead or hostile, but it may be slow: if the application's event loop is
+ * blocked, its streams are paused, and each buffers only its flow-control window.
  */
 import { availableParallelism } from "node:os";
 import type { MessagePort } from "node:worker_threads";
@@ -36,7 +36,7 @@ export class PortServer implements ExtraListener {
   #lastOpened: { readonly path: string; readonly metadata: Metadata } = { path: "", metadata: {} };
   readonly #context: PortCallContext;
   #isClosed = false;
-  /** Called whenever a call is over, while the door closes. */
+  /** Called whenever a call ends while the server is closing. */
   #onCallClosed: (() => void) | null = null;
 
   constructor({ port, clock, methods, maxReceiveBytes }: PortServerOptions) {
@@ -52,7 +52,7 @@ export class PortServer implements ExtraListener {
       flow: new Flow(new FairQueue(clock), 1),
       sendEnd: (message, bytes) => this.#batcher.add(message, bytes),
       onClosed: (id) => {
-        // No other response or event could share the parcel.
+        // Flush immediately if no other call is open, because no other response or event could join the batch.
         if (this.#calls.get(id)?.path !== KEEP_ALIVE && --this.#activeCalls === 0) this.#batcher.flush();
         this.#calls.delete(id);
         spinner?.responded();
@@ -65,7 +65,7 @@ export class PortServer implements ExtraListener {
     });
   }
 
-  /** Calls under way. */
+  /** The number of calls in flight. */
   get calls(): number {
     return this.#calls.size;
   }
@@ -82,7 +82,7 @@ export class PortServer implements ExtraListener {
       timer.cancel();
       for (const call of this.#calls.values()) call.cancel();
     }
-    // What was said last leaves with this turn.
+    // Wait one event-loop iteration, so that the last batch is sent before the port closes.
     await new Promise<void>((resolve) => this.#clock.soon(resolve));
     this.#port.close();
   }
@@ -91,7 +91,7 @@ export class PortServer implements ExtraListener {
     if (message.is === "open") this.#lastOpened = message;
     if (message.is === "open" || message.is === "reopen") return this.#open(message.id);
     const call = this.#calls.get(message.id);
-    // Its last word crossed ours.
+    // The call ended on this side while the message was in flight.
     if (call === undefined) return;
     switch (message.is) {
       case "request":

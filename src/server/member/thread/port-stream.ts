@@ -1,18 +1,18 @@
 /**
- * A stream of the program's: its requests go out at once, its replies are decoded one by one, and the member is told how
- * much of them was taken, so that it sends no further ahead than a window.
+ * The application's end of a stream. Requests are sent without flow control, and responses are decoded one at a time.
+ * The stream reports the consumed bytes to the member, which sends at most one window ahead.
  */
 import type { CallFailure, OutboundStream, StreamEvents } from "../../../client/connection/channel.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
 import { type FromApplication, REPLY_COST, WINDOW_BYTES } from "./protocol.ts";
 
-/** A call under way, to those who bring its answers. */
+/** Receives the responses of a call in flight from the channel. */
 export interface Receiver {
   reply(bytes: Uint8Array): void;
-  /** The only reply, and the end. */
+  /** Delivers the only response and ends the call. */
   finalReply(bytes: Uint8Array): void;
   ended(failure: CallFailure | null): void;
-  /** Nothing more can come. */
+  /** Ends the call immediately, because the channel has failed or closed. */
   lost(failure: CallFailure): void;
 }
 
@@ -30,11 +30,11 @@ export class PortStream<Request, Response> implements OutboundStream<Request>, R
   readonly #context: PortStreamContext;
   #isClosed = false;
   #isPaused = false;
-  /** Came while it was paused. */
+  /** Responses that arrived while the stream was paused. */
   #waiting: Uint8Array[] = [];
-  /** Came while it was paused, behind the last reply. */
+  /** The end of the stream, if it arrived during a pause. It is delivered after the buffered responses. */
   #pendingEnd: { readonly failure: CallFailure | null } | null = null;
-  /** What was taken and the member has not been told of. */
+  /** Consumed bytes that have not been reported to the member yet. */
   #consumedBytes = 0;
 
   constructor(method: Method<Request, Response>, events: StreamEvents<Response>, context: PortStreamContext) {

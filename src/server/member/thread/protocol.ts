@@ -1,10 +1,10 @@
 /**
- * What goes between a program and its member's thread: two ways, so that a member that ends is heard before all that it
- * has left unanswered.
+ * The messages between the application and its member's thread. There are two channels, so that a member's failure can
+ * be reported before its pending calls fail.
  *
- * - Calls go through a port of their own, as parcels (`message-batch.ts`): requests and answers in the encoding of the wire. A
- *   call's number is the program's, and is used once.
- * - The member's life goes between the thread and who started it: begun or refused, failed, stopped, and its log lines.
+ * - Calls use a dedicated port and are batched (`message-batch.ts`). Requests and responses use the protobuf wire
+ *   encoding. The application assigns call IDs and never reuses them.
+ * - Lifecycle messages use the worker's own port: started, failed to start, failed, stop, and log records.
  */
 import type { MessagePort } from "node:worker_threads";
 import type { GrpcStatus } from "../../../errors.ts";
@@ -14,40 +14,43 @@ import type { SerializedError } from "./serialized-error.ts";
 export type Metadata = Readonly<Record<string, string>>;
 
 export type FromApplication =
-  /** Begins a call; the bytes of its requests follow. */
+  /** Opens a call. Its requests follow as separate messages. */
   | { readonly is: "open"; readonly id: number; readonly path: string; readonly metadata: Metadata }
-  /** Begins a call with the path and metadata of the previous one. */
+  /** Opens a call with the path and metadata of the previous call. */
   | { readonly is: "reopen"; readonly id: number }
-  /** With bytes: a request. */
+  /** A request. The payload holds its encoded bytes. */
   | { readonly is: "request"; readonly id: number }
-  /** So many bytes of replies were taken, each reply with `REPLY_COST` more. */
+  /** A window update: the application has consumed `bytes` of responses, including `REPLY_COST` for each. */
   | { readonly is: "taken"; readonly id: number; readonly bytes: number }
   | { readonly is: "cancel"; readonly id: number };
 
 export type FromMember =
-  /** With bytes: one reply of a stream. */
+  /** One response of a stream. The payload holds its encoded bytes. */
   | { readonly is: "reply"; readonly id: number }
-  /** With bytes: the only reply, and the end. */
+  /** The only response of a unary call, which also ends the call. The payload holds its encoded bytes. */
   | { readonly is: "answer"; readonly id: number }
   | { readonly is: "end"; readonly id: number; readonly error: CallError | null };
 
-/** What a member answers in place of a reply: the status and words that it has for remote clients, too. */
+/** The error of a failed call, with the same gRPC status and message that a remote client would get. */
 export interface CallError {
   readonly status: GrpcStatus;
   readonly text: string;
 }
 
-/** Bytes of a stream's replies that may wait for the program; with more its service is held back. */
+/** The flow-control window of a stream. The service is paused once this many response bytes are unconsumed. */
 export const WINDOW_BYTES: number = 1 << 20;
-/** What a reply counts beside its bytes, so that many small ones are held back, too. */
+/**
+ * Bytes charged to the window for each response in addition to its size, so that many small responses also cause
+ * backpressure.
+ */
 export const REPLY_COST = 64;
 
-/** What a thread is started with. */
+/** The `workerData` of the member's thread. */
 export interface ThreadConfig {
   readonly options: MemberOptions;
-  /** Whether the program has a logger. Otherwise only errors are sent to it. */
+  /** Whether the application has a logger. If not, only errors are sent to it. */
   readonly logs: boolean;
-  /** The program's Node flags, which also set this thread's heap limit. */
+  /** The application's Node flags, which also set this thread's heap limit. */
   readonly nodeFlags: readonly string[];
   readonly calls: MessagePort;
   /** The Unix socket to serve other processes on, if the data directory is shared. */

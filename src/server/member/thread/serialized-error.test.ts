@@ -7,7 +7,7 @@ function across(error: unknown): Error {
   return deserializeError(structuredClone(serializeError(error)));
 }
 
-test("an error of ours comes with its code, its advice and its cause", () => {
+test("a QuorateError keeps its code, status, retryable flag, stack and cause", () => {
   const disk = Object.assign(new Error("no such device"), { code: "ENODEV" });
   const error = new QuorateError("STORAGE_FAILED", GrpcStatus.internal, "the log is gone", {
     cause: disk,
@@ -24,7 +24,7 @@ test("an error of ours comes with its code, its advice and its cause", () => {
   assert.equal((seen.cause as { code?: unknown }).code, "ENODEV");
 });
 
-test("any other error comes with its name, and what is none as its text", () => {
+test("other errors keep their name, a non-error value becomes the message, and a circular cause is tolerated", () => {
   assert.equal(String(across(new InvariantViolation("match < next"))), "InvariantViolation: match < next");
   assert.equal(across("just words").message, "just words");
   const circle = new Error("a");

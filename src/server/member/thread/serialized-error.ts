@@ -1,19 +1,19 @@
-/** Errors on their way between threads, where classes and codes do not survive by themselves. */
+/** Serializes errors for transfer between threads, because structured cloning drops their classes and codes. */
 import { type GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 
 export interface SerializedError {
   readonly name: string;
   readonly message: string;
   readonly stack: string | null;
-  /** A QuorateError's, or a system error's; null: it has none. */
+  /** The code of a QuorateError or a system error, or null if the error has none. */
   readonly code: string | null;
-  /** Of a QuorateError; null: it is none. */
+  /** The gRPC status of a QuorateError, or null for any other error. */
   readonly status: GrpcStatus | null;
   readonly retryable: boolean;
   readonly cause: SerializedError | null;
 }
 
-/** Causes of causes beyond this say nothing new. */
+/** The maximum depth of the `cause` chain. Deeper causes are dropped. */
 const MAX_CAUSE_DEPTH = 4;
 
 export function serializeError(error: unknown, depth = 0): SerializedError {
@@ -34,14 +34,14 @@ export function serializeError(error: unknown, depth = 0): SerializedError {
   };
 }
 
-/** The error that a note is of: a QuorateError if it was one. */
+/** Rebuilds an error. The result is a QuorateError if the original was one. */
 export function deserializeError({ name, message, stack, code, status, retryable, cause }: SerializedError): Error {
   const options = cause === null ? {} : { cause: deserializeError(cause) };
   const error =
     status === null
       ? Object.assign(new Error(message, options), { name }, code === null ? {} : { code })
       : new QuorateError(code ?? "UNKNOWN", status, message, { ...options, retryable });
-  // Where it happened, not where it was read.
+  // Keep the stack of the original error, not that of this function.
   if (stack !== null) error.stack = stack;
   return error;
 }

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MIN_STREAK, SPIN_MS, Spinner } from "./spinner.ts";
 
-/** For each gap between a response and the next request, how long the thread polled. Both are in tenths of the limit. */
+/**
+ * Returns how long the thread polled during each gap between a response and the next request. Gaps and results are in
+ * tenths of the spin limit.
+ */
 function polling(gaps: number[]) {
   let time = 0;
   const scheduled: (() => void)[] = [];
@@ -22,7 +25,7 @@ function polling(gaps: number[]) {
   });
 }
 
-test("spaced requests cause no polling", () => {
+test("widely spaced requests cause no polling", () => {
   assert.deepEqual(polling(Array(10).fill(11)), Array(10).fill(0));
 });
 

@@ -5,12 +5,17 @@
 import type { Clock } from "../../../environment.ts";
 
 export const SPIN_MS = 0.3;
-/** Spinning starts after this many prompt requests in a row, and ends with the first late one. */
+/**
+ * Spinning starts after this many consecutive requests arrive before the deadline, and stops at the first late request.
+ */
 export const MIN_STREAK = 4;
 
 export class Spinner {
   readonly #clock: Pick<Clock, "now" | "soon">;
-  /** Until when the next request is prompt. Null if no response was sent since the last request. */
+  /**
+   * The time by which the next request must arrive to extend the streak. Null if no response was sent since the last
+   * request.
+   */
   #deadline: number | null = null;
   #streak = 0;
   #isScheduled = false;

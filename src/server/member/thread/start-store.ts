@@ -23,12 +23,13 @@ export const START_STORE: Spec<StartStoreOptions> = {
 };
 
 /**
- * Runs a member in a thread of this process, and gives the store in it. Resolves when the member runs; calls wait for a
- * leader, up to their time.
+ * Runs a member in a worker thread of this process, and returns its store. Resolves once the member is running. Calls
+ * wait for a leader until their timeout.
  *
- * @throws QuorateError INVALID_ARGUMENT naming the option that cannot be used; `DATA_DIR` if the data directory is in use,
- *   another member's, or cannot be written to; `DATA_CORRUPT`; `LISTEN` and `PEER_LISTEN` naming the address;
- *   `CLUSTER_UNREACHABLE` for a member that joins and finds nobody; `CONFIG`; ABORTED; `MEMBER_FAILED` for all else
+ * @throws QuorateError INVALID_ARGUMENT naming the invalid option; `DATA_DIR` if the data directory is in use, belongs
+ * to another member or is not writable; `DATA_CORRUPT`; `LISTEN` and `PEER_LISTEN` naming the address;
+ * `CLUSTER_UNREACHABLE` if a joining member cannot reach any peer; `CONFIG`; ABORTED; `MEMBER_FAILED` for any other
+ * failure
  * @example
  * ```ts
  * await using store = await startStore({ dataDir: "./data" });

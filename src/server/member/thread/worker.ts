@@ -1,4 +1,6 @@
-/** What runs in the member's thread: the member, until it is told to stop or fails. Nothing imports this file. */
+/**
+ * The entry point of the member's thread. Runs the member until it is stopped or fails. No module imports this file.
+ */
 import { parentPort, workerData } from "node:worker_threads";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
@@ -24,7 +26,7 @@ function postToParent(message: FromThread): void {
   parentPort?.postMessage(message);
 }
 
-/** Ends the thread, and nothing else. */
+/** Reports the error and exits. In a worker, `process.exit` ends only the thread. */
 function fail(error: unknown): void {
   postToParent({ is: "failed", error: serializeError(error) });
   process.exit(1);
@@ -39,7 +41,7 @@ function logger(): Logger {
       try {
         postToParent({ is: "log", level, fields, message });
       } catch {
-        // Something in it does not go through a port.
+        // A field could not be cloned, so send all fields as strings.
         const texts = Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]));
         postToParent({ is: "log", level, fields: texts, message });
       }
@@ -83,7 +85,8 @@ async function start(): Promise<RunningMember> {
       `${socketPath === null ? "listenPeerUrls is missing" : "shared: true needs a single member"}: ${options.dataDir} belongs to a cluster of ${members} members, whose peers must be able to reach this one`,
     );
   }
-  // One that is alone leads at once, and then its first calls need not wait. Others may be a long time in coming.
+  // A single member becomes leader immediately, so wait for that here and spare the first calls the delay. In a larger
+  // cluster, the peers may take a long time to start.
   if (members === 1) await stayAlive(awaitLeadership(member));
   return member;
 }
@@ -114,7 +117,10 @@ function raise(error: Error): never {
   throw error;
 }
 
-/** What the system itself refuses at the start is the disk's: who cannot listen says so in words of our own. */
+/**
+ * Converts a system error during startup to DATA_DIR. Such errors come from the disk, because listen failures are
+ * already QuorateErrors.
+ */
 function toStartupError(error: unknown): unknown {
   if (!isError(error) || !("syscall" in error)) return error;
   const message = `cannot use ${options.dataDir} as data directory: ${error.message}; choose a writable directory`;
@@ -127,7 +133,7 @@ async function run(): Promise<void> {
   const closeSocket =
     socketPath === null ? null : await serveSocket(socketPath, await callTable.promise, options.maxConcurrentStreams);
   const handle = async (message: ToThread): Promise<void> => {
-    // First, because a stopping member rejects writes with an error that leaves their outcome unknown.
+    // Close the socket first, because a stopping member rejects writes with an error that leaves their outcome unknown.
     await closeSocket?.();
     if (message === STOP) {
       await member.stop();

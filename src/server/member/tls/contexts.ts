@@ -19,7 +19,7 @@ import {
   type TlsSettings,
 } from "./settings.ts";
 
-/** Disposing stops reloading and renewing certificates. */
+/** The member's TLS contexts. Disposing them stops the reloading and renewal of certificates. */
 export interface TlsContexts extends Disposable {
   /** Null if no client or metrics URL uses TLS. */
   readonly clients: Encryption | null;
@@ -32,7 +32,7 @@ interface Context {
   readonly opened: Disposable[];
 }
 
-/** Lists the TLS options that prevent a start. Reads no files. */
+/** Returns the problems with the TLS options that prevent startup. Does not read any files. */
 export function tlsProblems(options: Partial<MemberOptions>): string[] {
   const [client, peer] = [clientSettings(options), peerSettings(options)];
   const problems = [
@@ -49,7 +49,7 @@ export function tlsProblems(options: Partial<MemberOptions>): string[] {
   return problems;
 }
 
-/** @throws QuorateError `CONFIG` naming the flags, or the file, that cannot be used */
+/** @throws QuorateError `CONFIG` naming the invalid flags or the unusable file */
 export async function openTlsContexts(options: MemberOptions, logger: Logger): Promise<TlsContexts> {
   const problems = tlsProblems(options);
   if (problems.length > 0) throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, problems.join("\n"));

@@ -1,4 +1,4 @@
-/** Translates etcd's TLS version and cipher suite flags, which use Go's names, for OpenSSL. */
+/** Translates etcd's TLS version and cipher suite flags from Go's names to OpenSSL's. */
 import type { SecureContextOptions, SecureVersion } from "node:tls";
 import type { MemberOptions } from "../member-options.ts";
 
@@ -9,10 +9,13 @@ const VERSIONS = new Map<string | undefined, SecureVersion>([
   ["TLS1.3", "TLSv1.3"],
 ]);
 
-/** Always enabled, as in Go. */
+/** The TLS 1.3 suites are always enabled, as in Go. */
 const TLS13_SUITES = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
-/** In order of preference. Null: Go has the suite, but it is broken and Node.js does not offer it. */
+/**
+ * Maps Go's suite names to OpenSSL's, in order of preference. Null marks an insecure suite that Go has but Node.js does
+ * not offer.
+ */
 const TLS12_SUITES = new Map<string, string | null>([
   ...ecdhe("AES_128_GCM_SHA256", "AES128-GCM-SHA256"),
   ...ecdhe("AES_256_GCM_SHA384", "AES256-GCM-SHA384"),

@@ -16,7 +16,7 @@ export interface SelfSignedOptions {
   readonly logger: Logger;
 }
 
-/** Creates the certificate unless a usable one exists, and renews it before it expires until it is disposed. */
+/** Creates the certificate unless a usable one exists. Renews it before it expires, until the result is disposed. */
 export async function keepSelfSigned({
   directory,
   hosts,

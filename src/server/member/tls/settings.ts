@@ -1,4 +1,4 @@
-/** The client and peer TLS options in one shape, and which combinations of them are errors or deserve a warning. */
+/** Normalizes the client and peer TLS options to one type, and checks their combinations for errors and warnings. */
 import { isTlsUrl } from "../../../shared/wire/urls.ts";
 import type { MemberOptions } from "../member-options.ts";
 
@@ -22,7 +22,7 @@ export function clientSettings(options: Partial<MemberOptions>): TlsSettings {
   const { autoTls, certFile, keyFile } = options;
   return {
     side: "client",
-    // A plaintext metrics URL beside TLS client URLs is normal, and needs no warning.
+    // A plaintext metrics URL together with TLS client URLs is normal, and needs no warning.
     listenUrls: [...listenClientUrls, ...listenClientHttpUrls, ...listenMetricsUrls.filter(isTlsUrl)],
     isAuto: autoTls === true && (certFile ?? keyFile) === undefined,
     autoTls,
@@ -76,7 +76,7 @@ export function pairProblems(prefix: string, certFile: string | undefined, keyFi
   return [`only ${certFile ?? keyFile} was provided: set both ${prefix}cert-file and ${prefix}key-file`];
 }
 
-/** Describes the combinations that etcd accepts although they protect less than they appear to. */
+/** Returns warnings for option combinations that etcd accepts but that are less secure than they appear. */
 export function settingsWarnings(settings: TlsSettings): string[] {
   const { side, listenUrls, autoTls, isAuto, certFile, keyFile, trustedCaFile, clientCertAuth } = settings;
   const prefix = flagPrefix(settings);
