@@ -1,4 +1,4 @@
-/** The connections that others made to us: who may come in, and which connection of a peer is the one that counts. */
+/** Accepts inbound peer connections: decides which peers may connect, and tracks each peer's current connection. */
 import type { Address, Connection, GroupId, MemberId } from "../../environment.ts";
 import type { TransportContext } from "./context.ts";
 import {
@@ -13,24 +13,24 @@ import {
 import { Inbound, type InboundEvents } from "./inbound.ts";
 import type { FrameKind } from "./transport.ts";
 
-/** What the owner knows and is told. */
+/** Queries and notifications that the acceptor directs to the transport. */
 export interface AcceptorEvents {
-  /** Whether it is one of those that the owner wants links to. */
+  /** Returns true if the peer is in the transport's member list. */
   isListed(peer: MemberId): boolean;
-  /** Whether it was removed from the cluster: it never comes back under this id. */
+  /** Returns true if the peer was removed from the cluster. A removed member ID is never reused. */
   isRemoved(peer: MemberId): boolean;
   /** Whether the log has commands that a member of command format 1 cannot apply. */
   refusesFormat1(): boolean;
-  /** What somebody who is no member may know of the cluster. */
+  /** Returns the cluster description that is sent in response to a cluster query from a non-member. */
   describe(): Uint8Array;
   frame(peer: MemberId, group: GroupId, kind: FrameKind, payload: Uint8Array): void;
-  /** A peer is in, with its first or a further connection, and says where it can be reached itself. */
+  /** Called whenever a connection from the peer is accepted, with the addresses that the peer advertised. */
   connected(peer: MemberId, addresses: readonly Address[]): void;
-  /** A peer's connection ended, and it has no other. */
+  /** Called when the peer's current connection closes without being replaced. */
   disconnected(peer: MemberId): void;
 }
 
-/** Above this many members that are turned away they are told of anew. */
+/** Maximum number of remembered refusals. At this limit all are forgotten, so each is logged as a warning again. */
 const MAX_LOGGED_REFUSALS = 32;
 
 interface ConnectedPeer {
@@ -41,11 +41,11 @@ interface ConnectedPeer {
 export class Acceptor {
   readonly #context: TransportContext;
   readonly #events: AcceptorEvents;
-  /** The connection on which each peer sends (the latest, if it made several), and how it began. */
+  /** Each peer's most recent connection, and the hello that opened it. */
   readonly #connected = new Map<MemberId, ConnectedPeer>();
-  /** Who was turned away since it was last let in, and why. */
+  /** The last logged refusal reason for each peer. Cleared when the peer is accepted. */
   readonly #loggedRefusals = new Map<MemberId, string>();
-  /** Those that have not said who they are or were turned away, oldest first. */
+  /** Connections that are still in the handshake or were refused, oldest first. */
   readonly #pending = new Set<Inbound>();
 
   constructor(context: TransportContext, events: AcceptorEvents) {
@@ -57,14 +57,16 @@ export class Acceptor {
     return this.#connected.has(peer);
   }
 
-  /** Whether a peer is connected for its own sake: not if it only dialled back because we did. */
+  /**
+   * Returns true if the peer connected on its own initiative, rather than dialling back in response to our connection.
+   */
   wantsLink(peer: MemberId): boolean {
     const entry = this.#connected.get(peer);
     return entry !== undefined && entry.hello.isDialBack !== true;
   }
 
   accept(connection: Connection): void {
-    // The oldest goes, not the newest: so idle connections of strangers cannot keep a peer out.
+    // Evict the oldest pending connection, so that idle connections from non-members cannot lock a peer out.
     const [oldest] = this.#pending;
     if (oldest !== undefined && this.#pending.size >= this.#context.limits.maxPendingConnections) {
       this.#pending.delete(oldest);
@@ -73,14 +75,15 @@ export class Acceptor {
     this.#pending.add(new Inbound(this.#context, this.#inboundEvents, connection));
   }
 
-  /** Once each ping interval. */
+  /** Must be called once per ping interval. */
   tick(): void {
     for (const { inbound } of this.#connected.values()) inbound.tick();
   }
 
   /**
-   * The owner names others than before. Of those that it does not, two kinds have to begin anew: members that were
-   * removed, which connect again and are told; and those that dialled back, which connect again if they name us by now.
+   * Called when the member list changes. Closes the connections of two kinds of unlisted peers: removed members, which
+   * learn of their removal when they reconnect, and peers that only dialled back, which reconnect if we are now in
+   * their member list.
    */
   closeUnlisted(): void {
     for (const [peer, { inbound, hello }] of this.#connected) {
@@ -97,7 +100,7 @@ export class Acceptor {
     for (const { inbound } of this.#connected.values()) inbound.checkBootstrapId();
   }
 
-  /** Ends all of them; the owner is not told. */
+  /** Closes all connections without emitting events. */
   close(reason: string): void {
     for (const inbound of this.#pending) inbound.close(reason);
     for (const { inbound } of this.#connected.values()) inbound.close(reason);
@@ -135,7 +138,8 @@ export class Acceptor {
     }
     const existing = this.#connected.get(hello.from);
     if (existing !== undefined && existing.hello.nonce !== hello.nonce && existing.inbound.isAlive) {
-      // With a copy of its data, say. Two that vote and acknowledge as one would undo what is committed.
+      // For example, a process started from a copy of the data directory. Two processes that vote and acknowledge under
+      // one member ID could lose committed entries.
       return refusal(
         identity,
         HandshakeCode.sameMember,
@@ -150,7 +154,7 @@ export class Acceptor {
     return refusal(identity, HandshakeCode.tooManyUnknown, reason);
   }
 
-  /** Whoever is turned away tries again each second, perhaps for ever: it is told of once a reason. */
+  /** A refused peer retries every second, possibly forever, so a repeated reason is logged only at debug level. */
   #logRefusal(peer: MemberId, remote: string, { code, reason }: HandshakeResponse): void {
     const isNewReason = this.#loggedRefusals.get(peer) !== reason;
     if (this.#loggedRefusals.size >= MAX_LOGGED_REFUSALS) this.#loggedRefusals.clear();
@@ -159,7 +163,10 @@ export class Acceptor {
     this.#context.logger[isNewReason ? "warn" : "debug"]({ peer: idText(peer), remote, code }, message);
   }
 
-  /** The newest connection of a peer is the one that counts: nothing of an older one may come after it. */
+  /**
+   * Makes `inbound` the peer's current connection. Closes the previous one, so that no older frame is delivered after a
+   * newer one.
+   */
   #register(inbound: Inbound, hello: Hello): void {
     const { from, addresses = [] } = hello;
     this.#pending.delete(inbound);

@@ -31,7 +31,7 @@ function bodyOf(greeting: Uint8Array): Uint8Array {
 }
 
 suite("addresses in a hello", () => {
-  test("are read as they were written, whatever a later version puts behind them", () => {
+  test("round-trip, ignoring trailing bytes from a later version", () => {
     fc.assert(
       fc.property(
         fc.array(anyAddress, { minLength: 1, maxLength: 3 }),
@@ -43,7 +43,7 @@ suite("addresses in a hello", () => {
     );
   });
 
-  test("are not told where they lead nowhere", () => {
+  test("are omitted if they cannot be dialled", () => {
     const useless = [
       addressOf("0.0.0.0"),
       addressOf("::"),
@@ -57,7 +57,7 @@ suite("addresses in a hello", () => {
     assert.deepEqual(decodeAddresses(encodeAddresses([...useless, addressOf("m1")], maxBytes)), [addressOf("m1")]);
   });
 
-  test("are bounded in number and size on the way out", () => {
+  test("are limited in number and size when encoded", () => {
     const many = Array.from({ length: 20 }, (_, i) => addressOf(`m${i}`));
     assert.deepEqual(decodeAddresses(encodeAddresses(many, maxBytes)), many.slice(0, MAX_ADDRESSES));
     const long = Array.from({ length: MAX_ADDRESSES }, (_, i) => addressOf(`${i}${"x".repeat(252)}`));
@@ -69,7 +69,7 @@ suite("addresses in a hello", () => {
     );
   });
 
-  test("are checked on the way in", () => {
+  test("are validated when decoded", () => {
     const raw = (count: number, ...hosts: [number, string][]): Uint8Array => {
       const pieces = hosts.map(([port, host]) => [port & 0xff, port >> 8, host.length, ...Buffer.from(host, "latin1")]);
       return Uint8Array.from([count, ...pieces.flat()]);
@@ -90,7 +90,7 @@ suite("addresses in a hello", () => {
     assert.deepEqual(decodeAddresses(raw(7, ...bad, good)), [addressOf("m1")], "no addresses are left out");
   });
 
-  test("any bytes are survived", () => {
+  test("decoding arbitrary bytes does not throw", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         for (const { host, port } of decodeAddresses(noise)) {
@@ -101,7 +101,7 @@ suite("addresses in a hello", () => {
     );
   });
 
-  test("are passed over by a reader that does not know them, and may be missing", () => {
+  test("are optional, and are ignored by an older reader", () => {
     const bare = bodyOf(encodeHello(hello, crc32));
     const withAddresses = bodyOf(encodeHello({ ...hello, addresses: [addressOf("m1")] }, crc32));
     assert.deepEqual(withAddresses.subarray(0, bare.length), bare);

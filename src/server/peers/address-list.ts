@@ -1,28 +1,33 @@
 /**
- * Where the sender of a hello can be reached, behind the fields that every hello has. Numbers are little-endian.
+ * The advertised addresses in a hello, which follow its fixed fields. Numbers are little-endian.
  *
  *     addresses { u8 count, count times { u16 port, u8 length of host, host } }
  *
- * They are hints from whoever says hello: only what has the form of an address is taken, so much and no more, and who
- * is found there must still prove to be the member that is looked for.
+ * The addresses are untrusted hints. Their syntax, number and length are checked, and the process at an address must
+ * still identify itself as the expected member in the handshake.
  */
 import type { Address } from "../../environment.ts";
 
-/** More are neither told nor taken. */
+/** Maximum number of addresses that are sent or accepted. */
 export const MAX_ADDRESSES = 8;
 
 const COUNT_BYTES = 1;
 const ENTRY_HEADER_BYTES = 3;
-/** A name, an IPv4 or an IPv6 address (with its zone), without brackets; not longer than a name in the DNS can be. */
+/**
+ * A host name, IPv4 address or IPv6 address (with optional zone, without brackets), up to the maximum length of a DNS
+ * name.
+ */
 const HOST = /^[\w.:%-]{1,253}$/;
-/** "Any address of this machine": good to listen on, nothing to connect to. */
+/** Wildcard addresses, which are valid for listening but cannot be dialled. */
 const UNSPECIFIED: ReadonlySet<string> = new Set(["0.0.0.0", "::"]);
 
 function canBeDialled({ host, port }: Address): boolean {
   return Number.isInteger(port) && port > 0 && port <= 0xffff && HOST.test(host) && !UNSPECIFIED.has(host);
 }
 
-/** As many of those that can be dialled as fit into `maxBytes`; without any, nothing at all. */
+/**
+ * Encodes as many dialable addresses as fit in `maxBytes`. Returns an empty array, without a count, if there are none.
+ */
 export function encodeAddresses(addresses: readonly Address[], maxBytes: number): Uint8Array {
   const included: Address[] = [];
   let size = COUNT_BYTES;
@@ -54,7 +59,9 @@ export function addressListBytes(bytes: Uint8Array): number {
   return offset;
 }
 
-/** Those that can be dialled; none if the bytes are no list. What is behind the list is passed over. */
+/**
+ * Decodes the list and returns its dialable addresses, or none if it is malformed. Ignores any bytes after the list.
+ */
 export function decodeAddresses(bytes: Uint8Array): Address[] {
   const count = bytes[0] ?? 0;
   if (count > MAX_ADDRESSES) return [];

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { crc32 } from "./checksum.ts";
 
 suite("crc32", () => {
-  test("has the standard's check value", () => {
+  test("produces the standard check value", () => {
     assert.equal(crc32(new TextEncoder().encode("123456789"), 0), 0xcbf43926);
     assert.equal(crc32(new Uint8Array(0), 0), 0);
   });
@@ -19,7 +19,7 @@ suite("crc32", () => {
     );
   });
 
-  test("goes on where another left off", () => {
+  test("continues a checksum from a seed", () => {
     fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (a, b) => {
         assert.equal(crc32(b, crc32(a, 0)), crc32(Buffer.concat([a, b]), 0));

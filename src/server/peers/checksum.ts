@@ -1,13 +1,16 @@
 /**
- * CRC-32 as in zlib, gzip and Ethernet (polynomial 0xEDB88320), four bytes a step ("slicing by four").
+ * CRC-32 as in zlib, gzip and Ethernet (polynomial 0xEDB88320), computed four bytes at a time (slicing-by-4).
  *
- * A host that has a faster one (`zlib.crc32` of Node has the same signature and results) hands it to the transport.
+ * A host can pass a faster implementation to the transport. Node's `zlib.crc32` has the same signature and results.
  */
 
-/** The checksum of what `seed` is the checksum of, followed by `bytes`; 0 is the checksum of nothing. */
+/** Extends the running checksum `seed` with `bytes`. Pass 0 to start a new checksum. */
 export type Checksum = (bytes: Uint8Array, seed: number) => number;
 
-/** Table k, entry b: the effect of byte b that has k more bytes behind it. One array, 256 entries a table. */
+/**
+ * Four lookup tables of 256 entries in one array. Entry b of table k is the CRC contribution of byte b followed by k
+ * more bytes.
+ */
 const tables: Int32Array<ArrayBuffer> = makeTables();
 
 function makeTables(): Int32Array<ArrayBuffer> {

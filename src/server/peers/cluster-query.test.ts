@@ -11,7 +11,7 @@ async function query(w: World, id: bigint): Promise<Uint8Array | Error> {
   return await result;
 }
 
-test("somebody without an identity learns what the member says of its cluster", async () => {
+test("a caller without a member ID receives the cluster description", async () => {
   for (const size of [0, 1, 100_000]) {
     const w = createWorld();
     const description = new Uint8Array(size).fill(7);
@@ -21,7 +21,7 @@ test("somebody without an identity learns what the member says of its cluster", 
   }
 });
 
-test("the one who asks is no peer: no frames, no link, no events", async () => {
+test("a query creates no link and emits no frames or events", async () => {
   const w = createWorld();
   const member = await w.start({ id: 1n, describe: () => new Uint8Array(3) });
   await query(w, 1n);
@@ -29,7 +29,7 @@ test("the one who asks is no peer: no frames, no link, no events", async () => {
   await w.close();
 });
 
-test("where nobody listens, or somebody says too much, the answer is an error that names the address", async () => {
+test("fails with an error that names the address if nothing listens there or the description is too long", async () => {
   const w = createWorld();
   const unreachable = await query(w, 5n);
   assert(unreachable instanceof Error);
@@ -43,7 +43,7 @@ test("where nobody listens, or somebody says too much, the answer is an error th
   await w.close();
 });
 
-test("a port that accepts and says nothing is given up in time", async () => {
+test("times out if the port accepts the connection but never responds", async () => {
   const w = createWorld();
   await w.environmentAt(portOf(3n)).network.listen(addressOf(portOf(3n)), () => {});
   const silent = await query(w, 3n);

@@ -1,11 +1,11 @@
 /**
- * A question that needs no membership: which cluster is behind this address, and who is in it? A member that wants to
- * join, or that starts from an empty disk, asks it before it has an identity of its own.
+ * The cluster query asks an address which cluster it belongs to and who the members are. It requires no membership, so
+ * a member that is joining or has an empty data directory can send it before it has an identity.
  *
- *     question  a hello from member 0 (handshake.ts)
- *     answer    { answer with code `described`, u32 length, description, u32 crc of the description }
+ *     request   a hello from member 0 (handshake.ts)
+ *     response  { handshake response with code `clusterInfo`, u32 length, description, u32 crc of the description }
  *
- * What a description says is its owner's matter; here it is bytes.
+ * The description is opaque to this module.
  */
 import type { Address, Connection, Environment } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -20,7 +20,7 @@ import {
   PROTOCOL_VERSION,
 } from "./handshake.ts";
 
-/** The longest description that is asked for or given. */
+/** Maximum size of a cluster description. */
 export const MAX_DESCRIPTION_BYTES: number = 1 << 20;
 const LENGTH_BYTES = 4;
 const CRC_BYTES = 4;
@@ -29,7 +29,7 @@ export function isClusterQuery(hello: Hello): boolean {
   return hello.from === 0n;
 }
 
-/** What follows the answer. */
+/** Encodes the cluster description that follows the handshake response. */
 export function encodeClusterDescription(description: Uint8Array, checksum: Checksum): Uint8Array {
   const bytes = new Uint8Array(LENGTH_BYTES + description.length + CRC_BYTES);
   const view = new DataView(bytes.buffer);
@@ -40,8 +40,8 @@ export function encodeClusterDescription(description: Uint8Array, checksum: Chec
 }
 
 /**
- * Asks who is behind an address.
- * @throws QuorateError INQUIRY if nobody answers in time, or not as a member does.
+ * Returns the cluster description of the member at `address`.
+ * @throws QuorateError INQUIRY if the response times out or is invalid.
  */
 export async function queryCluster(
   { network, clock, random }: Pick<Environment, "network" | "clock" | "random">,

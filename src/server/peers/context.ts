@@ -1,4 +1,4 @@
-/** What all links of one transport share. */
+/** State shared by all links of one transport. */
 import type { Address, Clock, Logger, Network, Random } from "../../environment.ts";
 import type { Checksum } from "./checksum.ts";
 import type { LocalIdentity } from "./handshake.ts";
@@ -12,13 +12,13 @@ export interface TransportContext {
   readonly identity: LocalIdentity;
   /** 0n until it is known; never changes after that. */
   bootstrapId: bigint;
-  /** Where others can reach this member, as they are told. */
+  /** The addresses that this member advertises to its peers. */
   readonly advertised: readonly Address[];
   readonly limits: TransportLimits;
   readonly checksum: Checksum;
 }
 
-/** What went over the links with one peer since the transport began, the transport's own frames and headers included. */
+/** Traffic exchanged with one peer since the transport started, including frame headers and keepalives. */
 export interface LinkTraffic {
   readonly sentFrames: number;
   readonly sentBytes: number;

@@ -30,7 +30,7 @@ const anyFrames = fc.array(
   { maxLength: 8 },
 );
 
-/** Cuts `bytes` at the given places, in whatever order and number they come. */
+/** Splits `bytes` at the given offsets, which may be unsorted or repeated and wrap around at the end. */
 function split(bytes: Uint8Array, offsets: readonly number[]): Uint8Array[] {
   const ends = [...offsets.map((offset) => offset % (bytes.length + 1)), bytes.length].sort((a, b) => a - b);
   let from = 0;
@@ -42,7 +42,7 @@ function split(bytes: Uint8Array, offsets: readonly number[]): Uint8Array[] {
 }
 
 suite("frames", () => {
-  test("come out as they went in, however the stream is cut", () => {
+  test("round-trip regardless of how the stream is split into chunks", () => {
     fc.assert(
       fc.property(anyFrames, fc.array(fc.nat(), { maxLength: 20 }), (frames, offsets) => {
         const received: Received[] = [];
@@ -57,7 +57,7 @@ suite("frames", () => {
     );
   });
 
-  test("arrive byte by byte as well", () => {
+  test("are parsed when the stream arrives one byte at a time", () => {
     const received: Received[] = [];
     const reader = readerInto(received);
     const stream = Buffer.concat([frame(1, 7, 0, Uint8Array.of(1, 2, 3)), frame(2, 8, 1)]);
@@ -77,7 +77,7 @@ suite("frames", () => {
     assert.equal((payload as Uint8Array | null)?.buffer, stream.buffer);
   });
 
-  test("any single damaged bit is found, and nothing after it is delivered", () => {
+  test("any single bit flip prevents delivery of that frame and all later ones", () => {
     const good = Buffer.concat([frame(1, 7, 0, Uint8Array.of(1, 2, 3, 4)), frame(1, 7, 1, Uint8Array.of(5))]);
     const firstLength = FRAME_HEADER_BYTES + 4;
     for (let bit = 0; bit < good.length * 8; bit++) {
@@ -88,7 +88,7 @@ suite("frames", () => {
       const problem = reader.push(damaged);
       const undamaged = bit >> 3 < firstLength ? 0 : 1;
       assert.equal(received.length, undamaged, `bit ${bit}`);
-      // A length that grew leaves the reader waiting for more; every other damage is seen at once.
+      // A corrupt length can leave the reader waiting for more bytes. Any other corruption is detected immediately.
       if (problem === null) assert.ok((bit >> 3) % firstLength < 4, `bit ${bit}`);
       const more = frame(1, 7, 2, new Uint8Array(600));
       reader.push(more);
@@ -97,7 +97,7 @@ suite("frames", () => {
     }
   });
 
-  test("a repeated and a missing frame are found", () => {
+  test("duplicate and missing frames are detected", () => {
     const received: Received[] = [];
     const reader = readerInto(received);
     assert.equal(reader.push(frame(1, 0, 0)), null);
@@ -106,7 +106,7 @@ suite("frames", () => {
     assert.equal(received.length, 1);
   });
 
-  test("a frame above the limit is refused by its header, before its payload is there", () => {
+  test("an oversized frame is rejected from its header, before the payload arrives", () => {
     const received: Received[] = [];
     const header = frame(1, 0, 0, new Uint8Array(1001)).subarray(0, FRAME_HEADER_BYTES);
     assert.match(readerInto(received).push(header) ?? "", /a frame of 1001 bytes, above the limit of 1000/);
@@ -123,7 +123,7 @@ suite("frames", () => {
     }
   });
 
-  test("once broken or stopped it delivers nothing more", () => {
+  test("the reader delivers no frames after an error or stop()", () => {
     const received: Received[] = [];
     const broken = readerInto(received);
     assert.notEqual(broken.push(frame(77, 0, 0)), null);
@@ -136,7 +136,7 @@ suite("frames", () => {
     assert.deepEqual(received, [{ kind: 1, group: 1, payload: [] }]);
   });
 
-  test("any bytes are survived", () => {
+  test("parsing arbitrary bytes does not throw", () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 80 }), { maxLength: 5 }), (chunks) => {
         const reader = readerInto([]);

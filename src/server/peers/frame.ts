@@ -1,11 +1,11 @@
 /**
- * Frames: what a connection carries once both ends have greeted each other. Numbers are little-endian.
+ * The frame format, used on a connection after the handshake. Numbers are little-endian.
  *
  *     0        4     5      6         8        12         16    20
  *     | length | kind| flags| reserved| group  | sequence | crc | payload ...
  *
- * `length` is the payload's. `sequence` counts the frames of one direction of one connection from 0 (modulo 2^32), so
- * that a gap or a repetition is seen. `crc` covers all before it and the payload. Flags and reserved bytes are zero.
+ * `length` is the payload size. `sequence` numbers the frames in each direction of a connection from 0 (modulo 2^32) to
+ * detect gaps and duplicates. `crc` covers the first 16 bytes and the payload. Flags and reserved bytes are zero.
  */
 import { allocate } from "../../shared/wire/allocate.ts";
 import { cachedCrc32, markImmutable } from "../../shared/wire/crc-cache.ts";
@@ -17,13 +17,15 @@ export const FRAME_HEADER_BYTES = 20;
 /** Bytes of the header that the checksum covers. */
 const CHECKED_BYTES = 16;
 
-/** Frames of the transport itself, without group: keepalives in each direction. A ping may carry a bootstrap ID. */
+/**
+ * Keepalive frames, which the transport handles itself and which belong to no group. A ping may carry a bootstrap ID.
+ */
 export const PING = 254;
 export const PONG = 255;
 
 const KNOWN_KINDS: ReadonlySet<number> = new Set<number>([...Object.values(FrameKind), PING, PONG]);
 
-/** The header of a frame whose payload are `pieces`, `length` bytes together. */
+/** Encodes the header of a frame whose payload is the concatenation of `pieces`, `length` bytes in total. */
 export function frameHeader(
   kind: number,
   group: number,
@@ -44,7 +46,10 @@ export function frameHeader(
   return header;
 }
 
-/** What `frameHeader` works on: a view of part of a fresh array costs more than all the rest. */
+/**
+ * Scratch buffer for `frameHeader`. Creating a subarray of each new header would cost more than the rest of the
+ * function.
+ */
 const scratch = new Uint8Array(CHECKED_BYTES);
 
 function putUint32(bytes: Uint8Array, offset: number, value: number): void {
@@ -67,9 +72,10 @@ function uint32(bytes: Uint8Array, offset: number): number {
 const EMPTY = new Uint8Array(0);
 
 /**
- * Cuts frames out of the chunks of one direction of one connection.
+ * Parses frames from the incoming byte stream of one connection.
  *
- * A payload within one chunk is a part of that chunk, not a copy; one that spans several is put together once.
+ * A payload within one chunk is delivered as a view of that chunk, unless the chunk is borrowed. A payload that spans
+ * chunks is copied once.
  */
 export class FrameReader {
   readonly #maxFrameBytes: number;
@@ -77,9 +83,9 @@ export class FrameReader {
   readonly #deliver: (kind: number, group: number, payload: Uint8Array) => void;
   readonly #header = new Uint8Array(FRAME_HEADER_BYTES);
   readonly #checksummedBytes = this.#header.subarray(0, CHECKED_BYTES);
-  /** How much of `#header` is there. */
+  /** Number of header bytes received so far. */
   #headerBytes = 0;
-  /** The payload of the frame that `#header` begins, when it spans chunks. */
+  /** Buffer for the current frame's payload, used when it spans chunks or its chunk is borrowed. */
   #payload: Uint8Array = EMPTY;
   #payloadBytes = 0;
   #sequence = 0;
@@ -95,14 +101,15 @@ export class FrameReader {
     this.#deliver = deliver;
   }
 
-  /** Delivers nothing any more, not even what is left of the chunk at hand. */
+  /** Stops delivering frames, including any that remain in the current chunk. */
   stop(): void {
     this.#stopped = true;
     this.#payload = EMPTY;
   }
 
   /**
-   * Takes a chunk. Returns why the stream cannot be trusted any more, after which it is over; null: all is well.
+   * Parses a chunk and delivers its complete frames. Returns null on success. If the stream is corrupt, stops the
+   * reader and returns the reason.
    * @param borrowed the chunk's memory is reused after this call, so payloads are copied out of it
    */
   push(chunk: Uint8Array, borrowed = false): string | null {

@@ -38,7 +38,7 @@ function bodyOf(message: Uint8Array): Uint8Array {
 }
 
 suite("handshake", () => {
-  test("a hello is read as it was written, in any chunks, and what follows is kept", () => {
+  test("a hello round-trips with any chunk size, and the bytes after it are preserved", () => {
     fc.assert(
       fc.property(anyHello, fc.integer({ min: 1, max: 60 }), fc.uint8Array({ maxLength: 9 }), (sent, size, after) => {
         const stream = Buffer.concat([encodeHello(sent, crc32), after]);
@@ -58,7 +58,7 @@ suite("handshake", () => {
     );
   });
 
-  test("an answer is read as it was written; a long reason is cut, control characters are masked", () => {
+  test("a response round-trips, with a long reason truncated and control characters masked", () => {
     const response: HandshakeResponse = { ...local, code: 2, version: 0, reason: "wrong cluster: \u00e9" };
     assert.deepEqual(decodeHandshakeResponse(bodyOf(encodeHandshakeResponse(response, crc32))), response);
     const long = { ...response, reason: `\u001b[31m${"x".repeat(2000)}` };
@@ -67,16 +67,16 @@ suite("handshake", () => {
     assert.ok(read?.reason.startsWith("?[31mx"));
   });
 
-  test("a hello may have fields that we do not know yet, and must have those that we do", () => {
+  test("unknown trailing fields in a hello are ignored, and truncated messages are rejected", () => {
     const longer = Buffer.concat([bodyOf(encodeHello(hello, crc32)), Buffer.from("later")]);
     assert.deepEqual(decodeHello(longer), hello);
     assert.equal(decodeHello(longer.subarray(0, 35)), null);
     assert.equal(decodeHandshakeResponse(new Uint8Array(27)), null);
   });
 
-  test("a peer of this cluster that asks for this member is accepted", () => {
+  test("a hello from the same cluster that is addressed to this member is accepted", () => {
     assert.deepEqual(respondToHello(hello, local), { ...local, code: HandshakeCode.accepted, version: 1, reason: "" });
-    // A newer peer that still speaks our version.
+    // A newer peer that still supports our version.
     assert.equal(respondToHello({ ...hello, newestVersion: 9 }, local).version, 1);
   });
 
@@ -115,7 +115,7 @@ suite("handshake", () => {
     ["comes from member ID 0", { from: 0n }, HandshakeCode.sameMember, /0 cannot connect here/],
   ];
   for (const [description, difference, code, reason] of refused) {
-    test(`a hello from or for ${description} is refused with its reason`, () => {
+    test(`a hello that ${description} is refused with a reason`, () => {
       const response = respondToHello({ ...hello, ...difference }, local);
       assert.equal(response.code, code);
       assert.match(response.reason, reason);
@@ -123,7 +123,7 @@ suite("handshake", () => {
     });
   }
 
-  test("an acceptance by somebody else is no acceptance", () => {
+  test("a response with the wrong cluster, member, version or code is rejected", () => {
     const dialler = { clusterId: 0xc1n, memberId: 1n, nonce: 0x11n };
     const accepted: HandshakeResponse = { ...local, code: 0, version: 1, reason: "" };
     assert.equal(validateResponse(accepted, dialler, 2n), null);
@@ -140,14 +140,14 @@ suite("handshake", () => {
     ["noise", Buffer.from([1, 2, 0xff]), /it begins with 01 02 ff/],
   ];
   for (const [protocol, bytes, problem] of foreign) {
-    test(`${protocol} is recognised`, () => {
+    test(`${protocol} on the peer port is identified in the error`, () => {
       const progress = new HandshakeReader(crc32).push(bytes);
       assert.equal(progress.type, "foreign");
       if (progress.type === "foreign") assert.match(progress.problem, problem);
     });
   }
 
-  test("damage and absurd lengths are found", () => {
+  test("corrupt bytes and an oversized length are detected", () => {
     const good = encodeHello(hello, crc32);
     for (let offset = 10; offset < good.length; offset++) {
       const damaged = Uint8Array.from(good);
@@ -162,7 +162,7 @@ suite("handshake", () => {
     );
   });
 
-  test("any bytes are survived", () => {
+  test("parsing arbitrary bytes does not throw", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), fc.boolean(), (noise, withMagic) => {
         const bytes = withMagic ? Buffer.concat([Buffer.from("QUORATE\0"), noise]) : noise;

@@ -1,21 +1,22 @@
 /**
- * The greeting: who wants to talk to whom, of which cluster, in which version. Numbers are little-endian.
+ * The peer handshake, which identifies both members and their cluster and negotiates the protocol version. Numbers are
+ * little-endian.
  *
- *     greeting { magic "QUORATE\0", u16 length of body, body, u32 crc of all before }
+ *     envelope { magic "QUORATE\0", u16 body length, body, u32 crc of the preceding bytes }
  *     hello    { u16 oldest version, u16 newest version, u64 cluster, u64 from, u64 to, u64 boot nonce,
- *                u8 flags: 1 in return, 2 has bootstrap ID; addresses, u64 bootstrap ID }
- *     answer   { u8 code, u8 zero, u16 version, u64 cluster, u64 member, u64 boot nonce, text reason }
+ *                u8 flags: 1 dial-back, 2 has bootstrap ID; addresses, u64 bootstrap ID }
+ *     response { u8 code, u8 zero, u16 version, u64 cluster, u64 member, u64 boot nonce, text reason }
  *
- * Whoever dials says hello and sends nothing more until the answer is there. A later version may append fields to
- * `hello`: what is behind the known ones is passed over. Flags and addresses (`address-list.ts`) came that way: a hello
- * without them is as good. The nonce is drawn anew by each process, so that a member that reached itself, or another
- * process with its identity, is told apart from a peer.
+ * The dialling member sends a hello and waits for the response before it sends anything else. Readers ignore trailing
+ * bytes in a hello, so later versions can append fields. The fields from the flags onwards are optional (see
+ * `address-list.ts`). Each process generates a random nonce, which reveals a member that connected to itself or a
+ * second process with the same member ID.
  */
 import type { Address, ClusterId, MemberId } from "../../environment.ts";
 import { addressListBytes, decodeAddresses, encodeAddresses } from "./address-list.ts";
 import type { Checksum } from "./checksum.ts";
 
-/** The versions of hello and frames that this code speaks. */
+/** The range of handshake and frame protocol versions that this release supports. */
 export const PROTOCOL_VERSION = { oldest: 1, newest: 1 } as const;
 
 const MAGIC = new TextEncoder().encode("QUORATE\0");
@@ -28,25 +29,25 @@ const DIAL_BACK = 1;
 const HAS_BOOTSTRAP_ID = 2;
 const BOOTSTRAP_ID_BYTES = 8;
 const RESPONSE_BYTES = 28;
-/** A body is far smaller; whoever announces more is no peer. */
+/** Valid bodies fit within this limit. A larger declared length means that the sender is not a Quorate peer. */
 const MAX_BODY_BYTES = 1024;
 const MAX_REASON_BYTES = 512;
 
-/** How a hello is answered. The numbers are part of the wire format. */
+/** Result codes of the handshake. The numbers are part of the wire format. */
 export const HandshakeCode = {
   accepted: 0,
-  /** There is no version that both speak. */
+  /** The two members have no protocol version in common. */
   wrongVersion: 1,
   wrongCluster: 2,
-  /** The other end is not the member that was asked for. */
+  /** The receiver is not the member that the hello is addressed to. */
   wrongMember: 3,
-  /** Who says hello has the identity of who is asked. */
+  /** The sender's member ID is the receiver's own, or is in use by another process. */
   sameMember: 4,
-  /** As many members as allowed are connected that are not (yet) in the member list. */
+  /** The limit on connected peers that are not in the member list has been reached. */
   tooManyUnknown: 5,
-  /** Not a peer but somebody who asks which cluster this is: a description follows (`cluster-query.ts`). */
+  /** The hello was a cluster query. The cluster description follows the response (`cluster-query.ts`). */
   clusterInfo: 6,
-  /** Who says hello was removed from the cluster, for good. */
+  /** The sender was permanently removed from the cluster. */
   removed: 7,
 } as const;
 export type HandshakeCode = (typeof HandshakeCode)[keyof typeof HandshakeCode];
@@ -58,34 +59,37 @@ export interface Hello {
   readonly from: MemberId;
   readonly to: MemberId;
   readonly nonce: bigint;
-  /** Its sender dials only because the other one is connected to it: so that two do not keep each other for ever. */
+  /**
+   * True if the sender dials only because the receiver is connected to it. The receiver does not dial back in turn, or
+   * the two links would keep each other open forever.
+   */
   readonly isDialBack?: boolean;
-  /** Where its sender can be reached; missing: it does not say (an older version, or nobody that listens). */
+  /** The sender's advertised addresses. Missing if the sender is an older version or is not listening. */
   readonly addresses?: readonly Address[];
-  /** 0n: the sender does not know it yet. Missing: the sender is of command format 1. */
+  /** 0n if the sender does not know the ID yet. Missing if the sender supports only command format 1. */
   readonly bootstrapId?: bigint;
 }
 
 export interface HandshakeResponse {
-  /** As sent; a number that is not in `AnswerCode` is a refusal too. */
+  /** The code as received. A value that is not in `HandshakeCode` counts as a refusal. */
   readonly code: number;
-  /** The version both speak from now on; 0 in a refusal. */
+  /** The negotiated protocol version, or 0 in a refusal. */
   readonly version: number;
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   readonly nonce: bigint;
-  /** For people; empty when accepted. */
+  /** Human-readable reason for a refusal; empty when accepted. */
   readonly reason: string;
 }
 
-/** What one end knows of itself. */
+/** The identity of the local member and process. */
 export interface LocalIdentity {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   readonly nonce: bigint;
 }
 
-/** A member or cluster id as etcd prints it. */
+/** Formats a member or cluster ID in hexadecimal, as etcd does. */
 export function idText(id: bigint): string {
   return id.toString(16);
 }
@@ -132,7 +136,7 @@ export function decodeBootstrapId(bytes: Uint8Array): bigint | null {
   return bytes.length < BOOTSTRAP_ID_BYTES ? null : new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(0, true);
 }
 
-/** Why two members must not be linked; null if their IDs are equal or one is unknown. */
+/** Returns an error message if the two bootstrap IDs conflict, or null if they are equal or either is unknown. */
 export function bootstrapConflict(theirs: bigint, ours: bigint): string | null {
   if (theirs === 0n || ours === 0n || theirs === ours) return null;
   return `wrong cluster: bootstrap ID ${idText(theirs)} offered, this member has ${idText(ours)}; two clusters were bootstrapped with the same URLs and token. Stop the member with the unwanted data and start it with an empty data directory`;
@@ -151,7 +155,7 @@ export function encodeHandshakeResponse(response: HandshakeResponse, checksum: C
   return encodeEnvelope(bytes, checksum);
 }
 
-/** A body read by `GreetingReader`; null: too short to be one. */
+/** Decodes a hello from a body returned by `HandshakeReader`. Returns null if the body is too short. */
 export function decodeHello(body: Uint8Array): Hello | null {
   if (body.length < HELLO_BYTES) return null;
   const view = new DataView(body.buffer, body.byteOffset, body.length);
@@ -174,7 +178,7 @@ export function decodeHello(body: Uint8Array): Hello | null {
   };
 }
 
-/** A body read by `GreetingReader`; null: too short to be one. */
+/** Decodes a response from a body returned by `HandshakeReader`. Returns null if the body is too short. */
 export function decodeHandshakeResponse(body: Uint8Array): HandshakeResponse | null {
   if (body.length < RESPONSE_BYTES) return null;
   const view = new DataView(body.buffer, body.byteOffset, body.length);
@@ -184,12 +188,12 @@ export function decodeHandshakeResponse(body: Uint8Array): HandshakeResponse | n
     clusterId: view.getBigUint64(4, true),
     memberId: view.getBigUint64(12, true),
     nonce: view.getBigUint64(20, true),
-    // Characters that could confuse a terminal or a log are not let through.
+    // Replace control characters, which could corrupt terminal or log output.
     reason: new TextDecoder().decode(body.subarray(RESPONSE_BYTES)).replace(/\p{Cc}/gu, "?"),
   };
 }
 
-/** Decides on a hello as far as the two identities go. */
+/** Builds the response to a hello, considering only the protocol versions and the two identities. */
 export function respondToHello(hello: Hello, local: LocalIdentity): HandshakeResponse {
   const { oldest, newest } = PROTOCOL_VERSION;
   const version = Math.min(newest, hello.newestVersion);
@@ -231,7 +235,7 @@ export function refusal(local: LocalIdentity, code: HandshakeCode, reason: strin
   return { ...local, code, version: 0, reason };
 }
 
-/** Why an answer is not from whom it should be, though it accepts; null: it is. */
+/** Returns the reason why the handshake failed, or null if the expected member accepted it with a supported version. */
 export function validateResponse(response: HandshakeResponse, local: LocalIdentity, expected: MemberId): string | null {
   if (response.code !== HandshakeCode.accepted)
     return response.reason === "" ? `code ${response.code}` : response.reason;
@@ -243,7 +247,10 @@ export function validateResponse(response: HandshakeResponse, local: LocalIdenti
   return null;
 }
 
-/** Whether the member that was asked for, of this cluster, says that this one was removed. Nobody else is believed. */
+/**
+ * Returns true if the response reports that this member was removed. Only the expected member of this cluster is
+ * trusted to report that.
+ */
 export function reportsRemoval(response: HandshakeResponse, local: LocalIdentity, expected: MemberId): boolean {
   return (
     response.code === HandshakeCode.removed && response.clusterId === local.clusterId && response.memberId === expected
@@ -252,11 +259,11 @@ export function reportsRemoval(response: HandshakeResponse, local: LocalIdentity
 
 export type HandshakeProgress =
   | { readonly type: "incomplete" }
-  /** `rest`: what came behind the greeting. */
+  /** `rest` holds the bytes that followed the handshake message. */
   | { readonly type: "complete"; readonly body: Uint8Array; readonly rest: Uint8Array }
   | { readonly type: "foreign"; readonly problem: string };
 
-/** Collects one greeting from chunks; holds no more bytes than a greeting can have. */
+/** Assembles one handshake message from chunks. Never buffers more than the maximum message size. */
 export class HandshakeReader {
   readonly #checksum: Checksum;
   #bytes = new Uint8Array(0);
@@ -265,7 +272,7 @@ export class HandshakeReader {
     this.#checksum = checksum;
   }
 
-  /** To be called until it is complete or foreign. */
+  /** Adds a chunk. Must not be called again after a result of "complete" or "foreign" (not a valid handshake). */
   push(chunk: Uint8Array): HandshakeProgress {
     const before = this.#bytes.length;
     const taken = chunk.subarray(0, BODY_OFFSET + MAX_BODY_BYTES + CRC_BYTES - before);
@@ -296,7 +303,7 @@ export class HandshakeReader {
   }
 }
 
-/** What foreign bytes look like, for the one who has to find the wrong port. */
+/** Guesses the protocol of unexpected bytes, to help an operator find a misconfigured port. */
 function guessProtocol(bytes: Uint8Array): string {
   if (bytes[0] === 0x16 && (bytes[1] === undefined || bytes[1] === 3)) return "it speaks TLS";
   const start = String.fromCharCode(...bytes.subarray(0, 8));

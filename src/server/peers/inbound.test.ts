@@ -8,7 +8,7 @@ import { decodeHandshakeResponse, encodeHello, HandshakeReader, type Hello } fro
 import { addressOf, peer, portOf, type TestMember, type TestMemberOptions, text } from "./testing/member.ts";
 import { type TestEnvironment, World } from "./testing/world.ts";
 
-// One real member, and strangers that speak to it byte by byte.
+// Tests one real member against raw clients that write protocol bytes directly.
 
 type Fixture = World & { readonly member: TestMember; readonly clientEnvironment: TestEnvironment };
 
@@ -20,7 +20,7 @@ async function setUp(limits: TestMemberOptions["limits"] = {}): Promise<Fixture>
   });
 }
 
-/** Somebody who reads all that the member says. */
+/** A raw connection to the member that records every byte it receives. */
 class RawClient {
   readonly received: Uint8Array[] = [];
   closed = false;
@@ -68,7 +68,7 @@ function texts(member: TestMember): string[] {
 }
 
 suite("inbound connections", () => {
-  test("a refusal arrives before the connection ends, and does not stay open for ever", async () => {
+  test("a refusal is sent before the connection closes, and the connection closes after the handshake timeout", async () => {
     const w = await setUp();
     const connection = await handshake(w, { oldestVersion: 5, newestVersion: 6 });
     const progress = new HandshakeReader(crc32).push(Buffer.concat(connection.received));
@@ -84,7 +84,7 @@ suite("inbound connections", () => {
     await w.member.transport.close();
   });
 
-  test("a peer's second connection replaces the first, of which nothing is delivered any more", async () => {
+  test("a peer's second connection replaces the first, whose later frames are dropped", async () => {
     const w = await setUp();
     const first = await handshake(w);
     first.write([frame(0, "one")]);
@@ -99,10 +99,10 @@ suite("inbound connections", () => {
     await w.member.transport.close();
   });
 
-  test("a frame that is on its way when the second connection is accepted is dropped", async () => {
+  test("a frame in flight on the old connection is never delivered after a frame on the new one", async () => {
     const w = await setUp();
     const first = await handshake(w);
-    // Three bytes in a millisecond: the frame's end is on its way for longer than the next connection takes.
+    // At three bytes per millisecond, the end of the frame is still in flight when the second connection is accepted.
     const link = w.faults.link("m2", "m1");
     link.bytesPerMs = 3;
     first.write([frame(0, "one").subarray(0, 5)]);
@@ -124,7 +124,7 @@ suite("inbound connections", () => {
     ["a frame above the limit", frame(0, "x".repeat(2001)), /a frame of 2001 bytes, above the limit of 2000/],
   ];
   for (const [description, bytes, reason] of faults) {
-    test(`${description} ends the connection, and nothing behind it is delivered`, async () => {
+    test(`${description} closes the connection, and no later frame is delivered`, async () => {
       const w = await setUp({ maxFrameBytes: 2000 });
       const connection = await handshake(w);
       connection.write([bytes, frame(1, "after"), frame(3, "after")]);
@@ -135,7 +135,7 @@ suite("inbound connections", () => {
         w.member.log.some((line) => line.startsWith("info member 2 from") && reason.test(line)),
         w.member.log.join("\n"),
       );
-      // It can come back.
+      // The peer can reconnect.
       const again = await handshake(w);
       again.write([frame(0, "again")]);
       await w.advance(5);
@@ -144,7 +144,7 @@ suite("inbound connections", () => {
     });
   }
 
-  test("frames may follow the hello at once", async () => {
+  test("frames may follow the hello in the same chunk", async () => {
     const w = await setUp();
     const connection = await dial(w);
     connection.write([Buffer.concat([encodeHello(hello, crc32), frame(0, "early")])]);
@@ -153,7 +153,7 @@ suite("inbound connections", () => {
     await w.member.transport.close();
   });
 
-  test("who never says hello is closed in time", async () => {
+  test("a connection without a complete hello is closed after the handshake timeout", async () => {
     const w = await setUp();
     const idle = await dial(w);
     const slow = await dial(w);
@@ -167,7 +167,7 @@ suite("inbound connections", () => {
     await w.member.transport.close();
   });
 
-  test("a client on the peer port is told from a peer", async () => {
+  test("an HTTP client on the peer port is disconnected and identified in the log", async () => {
     const w = await setUp();
     const client = await dial(w);
     client.write(text("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));
@@ -177,7 +177,7 @@ suite("inbound connections", () => {
     await w.member.transport.close();
   });
 
-  test("idle strangers cannot keep a peer out", async () => {
+  test("idle connections cannot lock a peer out", async () => {
     const w = await setUp({ maxPendingConnections: 3 });
     const idleClients = [];
     for (let i = 0; i < 5; i++) idleClients.push(await dial(w));
@@ -193,7 +193,7 @@ suite("inbound connections", () => {
     await w.member.transport.close();
   });
 
-  test("a peer that sends and never reads is not answered without bound", async () => {
+  test("buffered pongs are bounded when a peer sends but never reads", async () => {
     const w = await setUp({ pingIntervalMs: 10 });
     const connection = await handshake(w);
     const acceptedEnd = w.network.ends.find((end) => !end.dialled)?.connection;
@@ -210,7 +210,7 @@ suite("inbound connections", () => {
     await w.member.transport.close();
   });
 
-  test("any bytes, before and after a good greeting, are survived, and the next peer is served", async () => {
+  test("after arbitrary bytes before or after a valid handshake, the next peer is still served", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.constantFrom("bare", "magic", "greeted", "framed"),
@@ -236,7 +236,7 @@ suite("inbound connections", () => {
     );
   });
 
-  test("a dialling member survives any answer as well", async () => {
+  test("a dialling member reports a failed link when the handshake response is arbitrary bytes", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.boolean(),

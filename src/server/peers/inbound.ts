@@ -1,9 +1,11 @@
 /**
- * A connection that a peer dialled: we greet back, then only receive, but for signs of life.
+ * A connection that a peer dialled. After responding to the hello, this side receives frames and sends only pongs.
  *
  *     greeting -> up -> closed
  *         |____________/
- *         |_ refused _/           a refused one stays until the peer has read why and closes, or time is up
+ *         |_ refused _/
+ *
+ * A refused connection stays open until the peer has read the reason and closed it, or the handshake timeout expires.
  */
 import type { Connection, GroupId, MemberId, Scheduled } from "../../environment.ts";
 import { encodeClusterDescription, isClusterQuery } from "./cluster-query.ts";
@@ -23,7 +25,7 @@ import {
 } from "./handshake.ts";
 import type { FrameKind } from "./transport.ts";
 
-/** Bytes of unread signs of life above which no more are sent: the peer does not read. */
+/** No more pongs are sent while more than this many bytes are buffered, because the peer is not reading them. */
 const MAX_BUFFERED_PONG_BYTES = 64 * FRAME_HEADER_BYTES;
 
 type InboundState =
@@ -36,23 +38,23 @@ interface UpState {
   readonly type: "up";
   readonly peer: MemberId;
   readonly reader: FrameReader;
-  /** Number of our next frame. */
+  /** Sequence number of the next frame that we send. */
   sequence: number;
-  /** Of the current ping interval. */
+  /** Whether any data arrived during the current ping interval. */
   received: boolean;
   silentIntervals: number;
 }
 
-/** What the owner decides and is told. */
+/** Queries and notifications that a connection directs to the acceptor. */
 export interface InboundEvents {
-  /** Whether this peer, who comes from `remote`, may come in. */
+  /** Decides whether to accept the peer that sent `hello` from the address `remote`. */
   authorize(hello: Hello, remote: string): HandshakeResponse;
-  /** What somebody who is no member may know of the cluster. */
+  /** Returns the cluster description that is sent in response to a cluster query from a non-member. */
   describe(): Uint8Array;
-  /** Who said this is in; frames follow. */
+  /** Called when the handshake has succeeded, before any frame is delivered. */
   up(inbound: Inbound, hello: Hello): void;
   frame(peer: MemberId, group: GroupId, kind: FrameKind, payload: Uint8Array): void;
-  /** Whatever state it was in, this connection is over. Not told after `close`. */
+  /** Called when the connection ends in any state, unless it was ended by `close`. */
   closed(inbound: Inbound): void;
 }
 
@@ -82,17 +84,17 @@ export class Inbound {
     connection.onClose((reason) => this.#end(reason?.message ?? "the peer closed it"));
   }
 
-  /** The peer, once it is in. */
+  /** The peer's member ID while the connection is up, otherwise null. */
   get peer(): MemberId | null {
     return this.#state.type === "up" ? this.#state.peer : null;
   }
 
-  /** Whether the peer gave a sign of life in this ping interval or the last one. */
+  /** Whether data arrived from the peer in the current or the previous ping interval. */
   get isAlive(): boolean {
     return this.#state.type === "up" && (this.#state.received || this.#state.silentIntervals === 0);
   }
 
-  /** Ends the connection; nothing that it still brings is delivered, and the owner is not told. */
+  /** Closes the connection without emitting `closed`. No further frames are delivered. */
   close(reason: string): void {
     const state = this.#state;
     if (state.type === "closed") return;
@@ -108,7 +110,10 @@ export class Inbound {
     if (conflict !== null) this.#end(conflict);
   }
 
-  /** Once each ping interval: answers signs of life, and counts how long there were none. */
+  /**
+   * Must be called once per ping interval. Sends a pong if data arrived, and closes the connection after too many
+   * silent intervals.
+   */
   tick(): void {
     const state = this.#state;
     if (state.type !== "up") return;
@@ -127,7 +132,7 @@ export class Inbound {
     state.sequence = (state.sequence + 1) >>> 0;
   }
 
-  /** Tells what was asked; the other end closes when it has read it. */
+  /** Responds to a cluster query. The caller of the query closes the connection after reading the response. */
   #sendDescription(): void {
     const { checksum, identity } = this.#context;
     this.#state = { type: "refused", deadline: this.#deadline("its cluster information request is complete") };
@@ -191,7 +196,7 @@ export class Inbound {
     return this.#context.clock.after(this.#context.limits.handshakeTimeoutMs, () => this.#end(reason));
   }
 
-  /** The connection ends by itself or by the peer's fault. */
+  /** Logs the reason, closes the connection and emits `closed`. */
   #end(reason: string): void {
     const state = this.#state;
     if (state.type === "closed") return;

@@ -4,7 +4,7 @@ import { QuorateError } from "../../errors.ts";
 import { defaultLimits, type TransportLimits, transportLimits } from "./limits.ts";
 
 suite("transport limits", () => {
-  test("what is not given is the default", () => {
+  test("omitted limits take their defaults", () => {
     assert.deepEqual(transportLimits(), defaultLimits);
     assert.deepEqual(transportLimits({ maxRetryMs: 50 }), { ...defaultLimits, maxRetryMs: 50 });
   });
@@ -21,7 +21,7 @@ suite("transport limits", () => {
     [{ maxRetryMs: 5 }, /maxRetryMs is 5, less than minRetryMs \(20\)/],
   ];
   for (const [overrides, message] of bad) {
-    test(`${JSON.stringify(overrides)} is refused by name`, () => {
+    test(`${JSON.stringify(overrides)} is rejected with an error that names the limit`, () => {
       assert.throws(
         () => transportLimits(overrides),
         (error: unknown) => error instanceof QuorateError && error.code === "CONFIG" && message.test(error.message),
@@ -29,7 +29,7 @@ suite("transport limits", () => {
     });
   }
 
-  test("no unknown peer at all is a choice", () => {
+  test("maxUnknownPeers may be 0", () => {
     assert.equal(transportLimits({ maxUnknownPeers: 0 }).maxUnknownPeers, 0);
   });
 });

@@ -1,27 +1,33 @@
-/** What a transport may use and how long it waits. Every bound of the room stands here. */
+/** The configurable size limits and timeouts of the peer transport. */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 
 export interface TransportLimits {
-  /** The largest payload of a frame, in bytes. A larger one is not sent, and ends the connection it comes in on. */
+  /**
+   * Maximum frame payload in bytes. A larger outgoing frame is dropped, and a larger incoming frame closes its
+   * connection.
+   */
   readonly maxFrameBytes: number;
   /** Bytes queued towards one peer, above which further frames are dropped. */
   readonly maxQueueBytes: number;
-  /** The same for bulk frames: snapshots must not crowd out heartbeats. */
+  /** The queue size in bytes above which bulk frames are dropped, so that snapshots cannot crowd out heartbeats. */
   readonly maxBulkQueueBytes: number;
-  /** An idle link says this often that it lives. */
+  /** Interval between keepalive pings on an idle link. */
   readonly pingIntervalMs: number;
-  /** Intervals without a byte from the other end after which a link counts as dead. */
+  /** Number of ping intervals without received data after which a link is considered dead. */
   readonly maxMissedPings: number;
   readonly connectTimeoutMs: number;
-  /** From the connection to the end of the greeting. */
+  /** Time allowed for the handshake after the connection is established. */
   readonly handshakeTimeoutMs: number;
-  /** A first retry comes within this time; the wait doubles with each failure. */
+  /** Maximum delay before the first retry. The backoff doubles with each failure. */
   readonly minRetryMs: number;
-  /** The longest wait between two attempts. */
+  /** Maximum backoff between connection attempts. */
   readonly maxRetryMs: number;
-  /** Members that connect to us, and are dialled back, though `setPeers` did not name them: a new one may know us first. */
+  /**
+   * Maximum number of connected peers that were not passed to `setPeers`. Such peers are accepted and dialled back,
+   * because a new member may learn of us before we learn of it.
+   */
   readonly maxUnknownPeers: number;
-  /** Accepted connections that have not said who they are, or were turned away and are still open. */
+  /** Maximum number of inbound connections that are still in the handshake, or were refused and are still open. */
   readonly maxPendingConnections: number;
 }
 
@@ -41,10 +47,13 @@ export const defaultLimits: TransportLimits = {
   maxPendingConnections: 64,
 };
 
-/** A payload's length is 32 bits on the wire; one buffer for more than this would be no frame any more. */
+/** Upper bound for `maxFrameBytes`. The length field has 32 bits, and each payload is held in a single buffer. */
 const MAX_FRAME_BYTES = 1024 * MIB;
 
-/** The defaults with `given` in their place. @throws QuorateError CONFIG if they make no sense. */
+/**
+ * Returns the default limits with `overrides` applied.
+ * @throws QuorateError CONFIG if a limit is invalid or contradicts another.
+ */
 export function transportLimits(overrides: Partial<TransportLimits> = {}): TransportLimits {
   const limits = { ...defaultLimits, ...overrides };
   for (const [name, value] of Object.entries(limits)) {
@@ -72,7 +81,7 @@ export function transportLimits(overrides: Partial<TransportLimits> = {}): Trans
 
 function minimumOf(name: string): number {
   if (name === "maxUnknownPeers") return 0;
-  // Two clocks tick side by side: one interval without a ping is nothing unusual.
+  // The two members' timers are not synchronized, so one interval without a ping is normal.
   if (name === "maxMissedPings") return 2;
   return 1;
 }

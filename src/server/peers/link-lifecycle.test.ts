@@ -5,10 +5,10 @@ import { createTransport } from "./links.ts";
 import { addressOf, peer, portOf, recordingLogger, seededRandom } from "./testing/member.ts";
 import { createWorld, send, startPair, texts } from "./testing/world.ts";
 
-suite("bounds", () => {
-  test("a full queue drops bulk frames early and the others late, and takes them again when it has drained", async () => {
+suite("queue limits", () => {
+  test("bulk frames are dropped at a lower queue size than other frames, and accepted again after the queue drains", async () => {
     const w = await startPair({ maxFrameBytes: 1000, maxBulkQueueBytes: 2000, maxQueueBytes: 4000 });
-    // Almost nothing is taken by the system.
+    // The socket accepts almost no data.
     w.partition(1n, 2n);
     w.faults.bufferBytes = 1;
     const kilobyte = "k".repeat(980); // 1000 with its header
@@ -36,7 +36,7 @@ suite("bounds", () => {
     await w.close();
   });
 
-  test("frames of one turn count before they are flushed", async () => {
+  test("unflushed frames count towards the queue limit", async () => {
     const w = await startPair({ maxFrameBytes: 1000, maxBulkQueueBytes: 1000, maxQueueBytes: 2000 });
     const kilobyte = "k".repeat(980);
     assert.deepEqual(
@@ -46,7 +46,7 @@ suite("bounds", () => {
     await w.close();
   });
 
-  test("a frame above the limit is dropped with an error in the log; one at the limit goes", async () => {
+  test("a frame above the size limit is dropped and logged as an error; one at the limit is sent", async () => {
     const w = await startPair({ maxFrameBytes: 100 });
     assert.equal(send(w.a, 2n, "x".repeat(101)), false);
     assert.ok(w.a.log.some((line) => line === "error frame to 2 dropped: 101 bytes, above the limit of 100"));
@@ -70,8 +70,8 @@ suite("bounds", () => {
   });
 });
 
-suite("a silent end", () => {
-  test("an idle link lives on", async () => {
+suite("keepalive", () => {
+  test("an idle link stays up", async () => {
     const w = await startPair();
     await w.advance(60_000);
     assert.deepEqual(w.a.events, ["up 2"]);
@@ -84,7 +84,7 @@ suite("a silent end", () => {
     await w.close();
   });
 
-  test("a peer that vanished without a word is noticed by both ends", async () => {
+  test("both ends detect a silent network partition, and reconnect when it heals", async () => {
     const w = await startPair();
     w.partition(1n, 2n);
     await w.advance(6000);
@@ -93,7 +93,7 @@ suite("a silent end", () => {
     const firstFour = w.network.connections.slice(0, 4);
     assert.ok(firstFour.every((end) => end.closed));
     assert.ok(w.b.log.some((line) => /^info member 1 from .* disconnected: no data received for 4000 ms/.test(line)));
-    // The way is free again: both come back.
+    // Both links recover when the partition heals.
     w.faults.heal("m1", "m2");
     await w.advance(2500);
     assert.equal(w.a.events.at(-1), "up 2");
@@ -101,7 +101,7 @@ suite("a silent end", () => {
     await w.close();
   });
 
-  test("a link on which only the way back is dead is given up too", async () => {
+  test("a link is dropped when only the return path is blocked", async () => {
     const w = await startPair();
     w.faults.block("m2", "m1");
     await w.advance(6000);
@@ -109,7 +109,7 @@ suite("a silent end", () => {
     await w.close();
   });
 
-  test("a slow link that makes progress is not taken for a dead one", async () => {
+  test("a slow link that makes progress stays up", async () => {
     const w = await startPair();
     w.faults.link("m1", "m2").bytesPerMs = 0.5;
     send(w.a, 2n, "x".repeat(10_000)); // 20 seconds
@@ -123,8 +123,8 @@ suite("a silent end", () => {
   });
 });
 
-suite("membership and life of a transport", () => {
-  test("a peer that leaves the list loses its link without a report", async () => {
+suite("membership changes and transport lifecycle", () => {
+  test("removing a peer from the member list closes its link without a linkLost event", async () => {
     const w = await startPair();
     w.a.transport.setPeers([]);
     assert.equal(w.a.transport.link(2n), null);
@@ -132,7 +132,7 @@ suite("membership and life of a transport", () => {
     await w.advance(5000);
     assert.deepEqual(w.a.events, ["up 2"]);
     assert.equal(w.network.dialled(portOf(2n)).length, 0);
-    // It may still talk to us.
+    // The unlisted peer can still send to us.
     send(w.b, 1n, "bye");
     w.b.transport.flush();
     await w.advance(10);
@@ -140,7 +140,7 @@ suite("membership and life of a transport", () => {
     await w.close();
   });
 
-  test("a peer with a new address is reached there", async () => {
+  test("the link reconnects to a peer's new address", async () => {
     const w = await startPair();
     w.a.transport.setPeers([peer(2n, portOf(2n), 7777)]);
     await w.advance(10);
@@ -160,14 +160,14 @@ suite("membership and life of a transport", () => {
     await w.close();
   });
 
-  test("a connection to an address that is no longer the peer's is given up", async () => {
+  test("the link is dropped when its address is removed from the peer's addresses", async () => {
     const w = await startPair();
     w.a.transport.setPeers([peer(2n, 7777)]);
     assert.equal(w.a.events.at(-1), "lost 2: member 2: link lost: the peer's addresses have changed");
     await w.close();
   });
 
-  test("a restarted peer is taken up again, and its old connection is not believed any more", async () => {
+  test("a restarted peer reconnects, and its frames are delivered", async () => {
     const w = await startPair();
     await w.b.transport.close();
     await w.advance(500);
@@ -182,7 +182,7 @@ suite("membership and life of a transport", () => {
     await w.close();
   });
 
-  test("after close nothing is told, sent or waited for", async () => {
+  test("a closed transport emits no events and keeps no links or timers", async () => {
     const w = await startPair();
     send(w.b, 1n, "too late");
     w.b.transport.flush();
@@ -197,7 +197,7 @@ suite("membership and life of a transport", () => {
     await w.close();
   });
 
-  test("a transport without peers leaves no timer behind", async () => {
+  test("closing a transport without peers leaves no timer", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     await w.advance(2500);
@@ -206,7 +206,7 @@ suite("membership and life of a transport", () => {
     await w.close();
   });
 
-  test("a connection that comes up when its peer is gone from the list is closed", async () => {
+  test("a connection that is established after its peer left the member list is closed", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     await w.start({ id: 2n });
@@ -220,7 +220,7 @@ suite("membership and life of a transport", () => {
     await w.close();
   });
 
-  test("who closes from within a frame's event gets no further frame, though more had arrived with it", async () => {
+  test("closing the transport in a frame handler drops the remaining frames of the same chunk", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     const received: string[] = [];
@@ -239,7 +239,7 @@ suite("membership and life of a transport", () => {
     });
     a.transport.setPeers([peer(2n)]);
     await w.advance(10);
-    // One piece, so that all frames come in one chunk.
+    // Merge the pieces, so that all frames arrive in one chunk.
     const [connection] = w.network.dialled(portOf(2n));
     assert.ok(connection);
     const write = connection.write.bind(connection);
@@ -251,7 +251,7 @@ suite("membership and life of a transport", () => {
     await w.close();
   });
 
-  test("an owner may change everything from within an event", async () => {
+  test("a linkLost handler may call setPeers", async () => {
     const w = createWorld();
     const log: string[] = [];
     const transport = await createTransport({
@@ -278,7 +278,7 @@ suite("membership and life of a transport", () => {
     await w.close();
   });
 
-  test("an address in use is refused with its name, and no other is kept", async () => {
+  test("fails with PEER_LISTEN if an address is in use, naming it and releasing the other addresses", async () => {
     const w = createWorld();
     await w.start({ id: 1n, port: 7001 });
     const listenAddresses = [7009, 7001].map((port) => ({ host: "m1", port }));

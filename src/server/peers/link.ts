@@ -1,8 +1,8 @@
 /**
- * The link towards one peer: the connection that this member dials and sends on.
+ * The outbound link to one peer: the connection that this member dials and sends on.
  *
  *     waiting -> connecting -> greeting -> up
- *        ^____________|___________|________|        each failure or loss; `close` leads out of every state
+ *        ^____________|___________|________|        on any failure; `close` is valid in every state
  */
 import type { Address, Connection, MemberId, Scheduled } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
@@ -23,55 +23,57 @@ import {
 import type { FrameKind, LinkStatus, Peer } from "./transport.ts";
 
 type LinkState =
-  /** Until `retry` runs. */
+  /** Backing off until the `retry` timer fires. */
   | { readonly type: "waiting"; readonly retry: Scheduled }
-  /** Until the network answers. */
+  /** Waiting for the connection to be established. */
   | { readonly type: "connecting"; readonly address: Address }
-  /** Until the peer's answer, or `deadline`. */
+  /** Waiting for the peer's handshake response, until `deadline`. */
   | {
       readonly type: "greeting";
       readonly address: Address;
       readonly connection: Connection;
       readonly deadline: Scheduled;
     }
-  /** Until the connection closes, breaks the protocol or falls silent. */
+  /** Connected, until the connection closes, violates the protocol or times out. */
   | UpState
-  /** For ever. */
+  /** Terminal state. */
   | { readonly type: "closed" };
 
 interface UpState {
   readonly type: "up";
   readonly address: Address;
   readonly connection: Connection;
-  /** Number of the next frame. */
+  /** Sequence number of the next frame. */
   sequence: number;
-  /** What `flush` will write, and how many frames and bytes that is. */
+  /** The buffers that the next `flush` will write. `pendingFrames` and `pendingBytes` are their totals. */
   pieces: Uint8Array[];
   pendingFrames: number;
   pendingBytes: number;
-  /** What the system had not yet taken when it was last asked. */
+  /** Bytes buffered in the connection at the last measurement. */
   queuedBytes: number;
-  /** Of the current ping interval. */
+  /** Whether any data was sent, or received, during the current ping interval. */
   sent: boolean;
   received: boolean;
   silentIntervals: number;
 }
 
-/** Whom a link leads to. */
+/** The peer that a link connects to. */
 export interface LinkTarget extends Peer {
-  /** Only because it is connected to us: it does not have to dial back on our account. */
+  /** True if the link exists only because the peer is connected to us. The peer then need not dial back. */
   readonly isDialBack: boolean;
 }
 
-/** What the owner is told. The link's state has changed before. */
+/** Events that a link emits to the transport, after it has updated its own state. */
 export interface LinkEvents {
   up(peer: MemberId): void;
   lost(peer: MemberId, reason: Error): void;
-  /** The peer says that this member was removed from the cluster. The link goes on trying. */
+  /** The peer reported that this member was removed from the cluster. The link keeps retrying. */
   removed(by: MemberId): void;
 }
 
-/** Above this many different reasons they are told anew. */
+/**
+ * Maximum number of remembered failure reasons. At this limit all are forgotten, so each is logged as a warning again.
+ */
 const MAX_LOGGED_REASONS = 32;
 
 export class Link {
@@ -79,22 +81,22 @@ export class Link {
   readonly #events: LinkEvents;
   #peer: LinkTarget;
   #state: LinkState;
-  /** Failures since the link last proved itself; rules the wait before the next attempt. */
+  /** Number of failures since the link last stayed up until a ping tick. Determines the backoff. */
   #failures = 0;
-  /** What its last hello said. */
+  /** The `isDialBack` flag of the last hello that was sent. */
   #sentDialBack = false;
   /** The bootstrap ID that the peer was last sent. */
   #sentBootstrapId = 0n;
-  /** Which of the addresses is next. */
+  /** Counter for choosing among the peer's addresses round-robin. */
   #nextAddress = 0;
   #lastError: string | null = null;
-  /** Why attempts failed since the link was last up, as far as it was told. */
+  /** The failure reasons that have been logged since the link was last up. */
   readonly #loggedReasons = new Set<string>();
   #droppedFrames = 0;
   #sentFrames = 0;
   #sentBytes = 0;
 
-  /** Starts to connect, in the next turn of the clock. */
+  /** Schedules the first connection attempt on a zero-delay timer. */
   constructor(context: TransportContext, events: LinkEvents, peer: LinkTarget) {
     this.#context = context;
     this.#events = events;
@@ -120,7 +122,9 @@ export class Link {
     return { sentFrames: this.#sentFrames, sentBytes: this.#sentBytes };
   }
 
-  /** Queues a frame for `flush`; false: dropped. `pieces` must not change until then. */
+  /**
+   * Queues a frame for `flush`. Returns false if the frame was dropped. The caller must not modify `pieces` afterwards.
+   */
   send(group: number, kind: FrameKind, pieces: readonly Uint8Array[], bulk: boolean): boolean {
     const state = this.#state;
     let length = 0;
@@ -133,7 +137,7 @@ export class Link {
     return true;
   }
 
-  /** Writes what `send` queued, in one piece of work for the system. */
+  /** Writes all queued frames to the connection in a single call. */
   flush(): void {
     const state = this.#state;
     if (state.type !== "up" || state.pendingFrames === 0) return;
@@ -147,13 +151,17 @@ export class Link {
     state.queuedBytes = state.connection.write(pieces);
   }
 
-  /** Once each ping interval: says that we live, and counts how long the peer has not. */
+  /**
+   * Must be called once per ping interval. Sends a ping if the link is idle, and fails the link after too many silent
+   * intervals.
+   */
   tick(): void {
     const state = this.#state;
     if (state.type !== "up") return;
     if (state.received) {
       state.silentIntervals = 0;
-      // Only now: a link that breaks as soon as it is up must not be retried without a pause.
+      // Reset the backoff here rather than on connect, so that a link that fails right after connecting still backs
+      // off.
       this.#failures = 0;
     } else {
       state.silentIntervals++;
@@ -181,7 +189,9 @@ export class Link {
     this.flush();
   }
 
-  /** Takes new addresses, and what is to be said in a hello. A connection that no longer fits is given up. */
+  /**
+   * Updates the peer's addresses and dial-back flag. Reconnects if the current connection is inconsistent with them.
+   */
   update(peer: LinkTarget): void {
     this.#peer = peer;
     const state = this.#state;
@@ -190,12 +200,14 @@ export class Link {
     if (!peer.addresses.some((address) => address.host === host && address.port === port)) {
       this.#fail(this.#lost("the peer's addresses have changed"));
     } else if (peer.isDialBack && !this.#sentDialBack && state.type !== "connecting") {
-      // Or two that both said so would keep each other, for ever. The other way about, the peer finds out.
+      // Reconnect to send the dial-back flag, or two members that no longer list each other would keep their links open
+      // forever. The opposite change needs no reconnect, because the peer closes our connection when it stops listing
+      // us.
       this.#fail(this.#lost("it is connected to us, but not in the member list any more"));
     }
   }
 
-  /** Ends the link without a word to its owner. */
+  /** Closes the link without emitting `lost`. */
   close(): void {
     this.#leaveState();
     this.#state = { type: "closed" };
@@ -211,7 +223,7 @@ export class Link {
     const limit = bulk ? limits.maxBulkQueueBytes : limits.maxQueueBytes;
     const addedBytes = FRAME_HEADER_BYTES + length + state.pendingBytes;
     if (state.queuedBytes + addedBytes <= limit) return true;
-    // The figure is from the last write: the system may have taken some since.
+    // `queuedBytes` dates from the last write, and the connection may have drained since.
     return this.#measureQueue(state) + addedBytes <= limit;
   }
 
@@ -322,7 +334,7 @@ export class Link {
     if (removed) this.#events.removed(id);
   }
 
-  /** Enters "up" and returns what takes the bytes from then on: the peer's signs of life. */
+  /** Enters the "up" state. Returns the handler for further incoming data, which must consist of pongs. */
   #open(address: Address, connection: Connection): (chunk: Uint8Array) => void {
     const { checksum } = this.#context;
     const state: UpState = {
@@ -340,7 +352,7 @@ export class Link {
     };
     this.#state = state;
     let unexpectedKind: number | null = null;
-    // A sign of life has no payload, so nothing larger is taken.
+    // A pong has no payload, so the frame size limit is minimal.
     const reader = new FrameReader(1, checksum, (kind) => {
       if (kind !== PONG) unexpectedKind = kind;
     });
@@ -353,7 +365,7 @@ export class Link {
   }
 
   #reportUp(connection: Connection): void {
-    // What came behind the answer may have broken the link already.
+    // Bytes that followed the handshake response may already have failed the link.
     if (this.#connection() !== connection) return;
     this.#lastError = null;
     this.#loggedReasons.clear();
@@ -368,7 +380,7 @@ export class Link {
   #fail(reason: QuorateError): void {
     this.#leaveState(reason);
     const { limits, random, logger } = this.#context;
-    // Up to the whole wait before the first retry, which may so come at once; later between half and the whole.
+    // Exponential backoff with jitter: 0 to 100% of the backoff for the first retry, and 50 to 100% for later ones.
     const backoffMs = Math.min(limits.maxRetryMs, limits.minRetryMs * 2 ** Math.min(this.#failures, 30));
     const jitter = random.uint32() / 2 ** 32;
     this.#state = this.#waiting(this.#failures === 0 ? backoffMs * jitter : (backoffMs * (1 + jitter)) / 2);
@@ -377,12 +389,12 @@ export class Link {
     if (this.#loggedReasons.size >= MAX_LOGGED_REASONS) this.#loggedReasons.clear();
     this.#loggedReasons.add(reason.message);
     this.#lastError = reason.message;
-    // A peer that stays away is told of once an address, not with each attempt.
+    // Warn only once per reason, so that a peer that stays down does not flood the log.
     logger[isNewReason ? "warn" : "debug"]({ peer: idText(this.#peer.id), code: reason.code }, reason.message);
     this.#events.lost(this.#peer.id, reason);
   }
 
-  /** Gives up what the current state holds. */
+  /** Releases the timer and connection of the current state. */
   #leaveState(reason?: Error): void {
     const state = this.#state;
     switch (state.type) {

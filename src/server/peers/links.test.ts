@@ -7,14 +7,14 @@ import { FrameKind } from "./transport.ts";
 
 const { engine, forward } = FrameKind;
 
-/** Bytes arrive in many small pieces. */
+/** Makes the network deliver data in many small chunks. */
 function fragmentWrites({ faults }: World): void {
   faults.chunking = true;
   faults.splitRate = 0.9;
 }
 
 suite("links", () => {
-  test("carry frames in order, whole, with sender, group and kind, however the network cuts them", async () => {
+  test("deliver whole frames in order with their sender, group and kind, even if the network fragments them", async () => {
     const w = await startPair();
     const random = seededRandom(5);
     fragmentWrites(w);
@@ -34,7 +34,7 @@ suite("links", () => {
     await w.close();
   });
 
-  test("write all frames of a turn at once, and nothing before the flush", async () => {
+  test("write nothing until flush, then write all queued frames in one call", async () => {
     const w = await startPair();
     const [connection] = w.network.dialled(portOf(2n));
     assert.ok(connection);
@@ -56,7 +56,7 @@ suite("links", () => {
     await w.close();
   });
 
-  test("drop and count what is sent while they are down; an unknown member has none", async () => {
+  test("drop and count frames sent while down, and do not exist for unknown members", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     assert.equal(send(a, 2n, "x"), false);
@@ -84,7 +84,7 @@ suite("links", () => {
     await w.close();
   });
 
-  test("a loss is told once, at once, and the link comes back by itself", async () => {
+  test("a lost link is reported once, immediately, and reconnects automatically", async () => {
     const w = await startPair();
     w.network.dialled(portOf(2n))[0]?.reset();
     await w.advance(1);
@@ -130,7 +130,7 @@ suite("links", () => {
     assert.ok(total > 0, "frames arrive between the resets");
   });
 
-  test("retries come soon at first, then further and further apart, and go through the addresses in turn", async () => {
+  test("retries use exponential backoff and rotate through the addresses", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(2n, 7102, 7202, 7302)]);
@@ -157,7 +157,7 @@ suite("links", () => {
     await w.close();
   });
 
-  test("a link that proved itself is retried soon again, however long the peer was away before", async () => {
+  test("the backoff is reset once a link has stayed up, even after a long outage", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(2n)]);
@@ -172,7 +172,7 @@ suite("links", () => {
     await w.close();
   });
 
-  test("a peer that stays away is logged once, not with each attempt", async () => {
+  test("an unreachable peer causes one warning, not one per attempt", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(2n)]);
@@ -181,7 +181,7 @@ suite("links", () => {
     await w.close();
   });
 
-  test("a link that breaks whenever it is up is not retried without a pause", async () => {
+  test("a link that fails right after each connect still backs off", async () => {
     const w = await startPair();
     const before = w.network.attempts.length;
     for (let ms = 0; ms < 5000; ms += 5) {
@@ -193,7 +193,7 @@ suite("links", () => {
     await w.close();
   });
 
-  test("a peer that does not answer the connection or the hello is given up in time", async () => {
+  test("connection attempts and handshakes time out if the peer does not respond", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     w.partition(1n, 2n);
@@ -204,14 +204,14 @@ suite("links", () => {
     ]);
     w.faults.heal("m1", "m2");
     await w.environmentAt(portOf(2n)).network.listen(addressOf(portOf(2n)), () => undefined);
-    // The attempt under way ends, then one that is accepted and not answered.
+    // The attempt in flight times out. The next one connects but gets no handshake response.
     await w.advance(4500);
     assert.equal(a.events.at(-1), "lost 2: member 2: m2:7002 did not respond within 2000 ms");
     await w.close();
   });
 });
 
-suite("who may talk to whom", () => {
+suite("peer admission", () => {
   const refusals: readonly [string, TestMemberOptions, RegExp][] = [
     ["another cluster", { id: 2n, clusterId: 0xbadn }, /wrong cluster: c1 requested, this is bad/],
     ["another member", { id: 3n, port: portOf(2n) }, /wrong member: 2 requested, 3 listens here/],
@@ -222,7 +222,7 @@ suite("who may talk to whom", () => {
     ],
   ];
   for (const [description, other, reason] of refusals) {
-    test(`${description} turns a peer away, and both ends know why`, async () => {
+    test(`${description} refuses the connection, and both ends report the reason`, async () => {
       const w = createWorld();
       const a = await w.start({ id: 1n });
       const b = await w.start(other);
@@ -238,7 +238,7 @@ suite("who may talk to whom", () => {
     });
   }
 
-  test("of two processes with one identity the one that is connected stays, until it is gone", async () => {
+  test("a second process with the same member ID is refused until the first disconnects", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     const original = await w.start({ id: 2n });
@@ -257,7 +257,7 @@ suite("who may talk to whom", () => {
     await w.close();
   });
 
-  test("who goes on trying though it is turned away fills no log", async () => {
+  test("a refused peer that keeps retrying causes only one warning", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     const b = await w.start({ id: 2n, clusterId: 0xbadn });
@@ -268,7 +268,7 @@ suite("who may talk to whom", () => {
     await w.close();
   });
 
-  test("a member that dials itself notices", async () => {
+  test("a member detects that it dialled itself", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(2n, portOf(1n))]);
@@ -277,7 +277,7 @@ suite("who may talk to whom", () => {
     await w.close();
   });
 
-  test("what answers and is no peer is recognised", async () => {
+  test("an HTTP server at a peer's address is reported as not a Quorate peer", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     await w.environmentAt(portOf(2n)).network.listen(addressOf(portOf(2n)), (connection) => {
@@ -289,7 +289,7 @@ suite("who may talk to whom", () => {
     await w.close();
   });
 
-  test("a member is not its own peer", async () => {
+  test("a member does not dial its own ID in the member list", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     a.transport.setPeers([peer(1n)]);
@@ -298,7 +298,7 @@ suite("who may talk to whom", () => {
     await w.close();
   });
 
-  test("a member that is not in the list yet may come in, up to a number", async () => {
+  test("peers that are not in the member list are accepted up to maxUnknownPeers", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n, limits: { maxUnknownPeers: 2 } });
     const others = [];
@@ -319,7 +319,7 @@ suite("who may talk to whom", () => {
     two.transport.flush();
     await w.advance(10);
     assert.deepEqual(texts(a), ["from a stranger"]);
-    // One that becomes known makes room.
+    // Adding a peer to the member list frees its slot.
     a.transport.setPeers([peer(2n)]);
     await w.advance(2000);
     assert.equal(four.events.at(-1), "up 1");

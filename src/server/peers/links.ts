@@ -1,15 +1,15 @@
 /**
- * The transport itself: one link to each peer, and the connections that peers made to us.
+ * The peer transport: one outbound link to each peer, plus the inbound connections from peers.
  *
- * Each member dials every peer and sends on the connection it dialled; what it receives comes in on those it accepted.
- * So no two members ever have to agree on which of two crossing connections to keep, and a peer that can be reached
- * but cannot reach us is still written to.
+ * Each member dials every peer, sends on the connections that it dialled and receives on those that it accepted. Two
+ * members therefore never have to agree on which of two simultaneous connections to keep, and we can still send to a
+ * peer that cannot reach us.
  *
- * A member that was away while others took its place knows none of the present ones, and could not answer the leader that
- * dials it. So each says hello with its own addresses (as etcd does, in the header `X-PeerURLs`), and who is not named by
- * `setPeers` is dialled back there as long as it is connected (unless it is so only in return). What a named peer says so is
- * tried behind its own addresses: the list may be older than its last move. Until it has said something, so are addresses
- * where somebody else may be.
+ * A member that was offline while the membership changed may know none of the current members, and so could not respond
+ * to the leader. Each hello therefore carries the sender's addresses, like etcd's `X-PeerURLs` header. A peer that was
+ * not passed to `setPeers` is dialled back at those addresses while it stays connected, unless its own connection is a
+ * dial-back. For a listed peer, the advertised addresses are tried after the listed ones, which may be out of date.
+ * Until the peer has advertised any, `otherAddresses` are tried instead.
  */
 import type { Address, Connection, Environment, Listener, MemberId, Scheduled } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
@@ -30,34 +30,37 @@ export interface TransportOptions {
   readonly bootstrapId?: bigint;
   /** Whether to refuse members of command format 1. Default: no. */
   readonly refusesFormat1?: () => boolean;
-  /** Where peers connect to. Port 0: any free one, told by `addresses`. */
+  /** Addresses to listen on for peers. Port 0 selects a free port, which `addresses` reports. */
   readonly listenAddresses: readonly Address[];
-  /** Where peers can reach this member, if it is to be told to them; at most 8 (`address-list.ts`). */
+  /** Addresses to advertise to peers in the hello; at most 8 (`address-list.ts`). */
   readonly advertisedAddresses?: readonly Address[];
-  /** Where any of the others may be, if it is not where it was named: all may have moved at once, so that nobody could tell. */
+  /**
+   * Fallback addresses for peers that are not at their listed addresses. Needed when all members move at once, because
+   * none can then reach another to advertise its new address.
+   */
   readonly otherAddresses?: readonly Address[];
   readonly events: TransportEvents;
-  /** Whether a member was removed from the cluster, as far as is known here. Default: nobody was. */
+  /** Returns true if the member is known to have been removed from the cluster. Default: always false. */
   readonly isRemoved?: (id: MemberId) => boolean;
-  /** What `inquire` learns here: which cluster this is. Default: nothing, an empty answer. */
+  /** Returns the cluster description for `queryCluster`. Default: an empty description. */
   readonly describe?: () => Uint8Array;
   readonly limits?: Partial<TransportLimits>;
-  /** CRC-32; default: `crc32` of this room, which needs no host. Node's `zlib.crc32` is quicker. */
+  /** CRC-32 implementation. Default: the portable `crc32` in `checksum.ts`. Node's `zlib.crc32` is faster. */
   readonly checksum?: Checksum;
 }
 
 export interface PeerTransport extends Transport {
-  /** Where it listens, in the order of `listenAddresses`. */
+  /** The bound addresses, in the order of `listenAddresses`. */
   readonly addresses: readonly Address[];
   /** Disconnects and refuses members with another bootstrap ID. */
   setBootstrapId(id: bigint): void;
-  /** Null: there is no link to it. */
+  /** Returns the traffic counters for a peer, or null if there is no link to it. */
   traffic(peer: MemberId): LinkTraffic | null;
 }
 
 /**
- * Listens, and is ready for `setPeers`. No event comes before it resolves.
- * @throws QuorateError PEER_LISTEN (its cause is the system's error), CONFIG
+ * Creates a transport and starts listening. No events are emitted before the promise resolves.
+ * @throws QuorateError PEER_LISTEN (with the system error as its cause), CONFIG
  */
 export async function createTransport(options: TransportOptions): Promise<PeerTransport> {
   const limits = transportLimits(options.limits);
@@ -66,7 +69,7 @@ export async function createTransport(options: TransportOptions): Promise<PeerTr
   return links;
 }
 
-/** What a peer has sent. */
+/** Counters of the traffic received from one peer. */
 interface ReceivedTraffic {
   frames: number;
   bytes: number;
@@ -76,20 +79,20 @@ class Links implements PeerTransport {
   readonly #context: TransportContext;
   readonly #events: TransportEvents;
   readonly #acceptor: Acceptor;
-  /** Those of `setPeers`. */
+  /** The member list from the last `setPeers` call, without this member. */
   #listed: ReadonlyMap<MemberId, Peer> = new Map();
-  /** Where those that are named or connected last said that they can be reached. */
+  /** The addresses that each listed or connected peer last advertised. */
   readonly #advertisedByPeer = new Map<MemberId, readonly Address[]>();
   readonly #otherAddresses: readonly Address[];
-  /** Those of `otherAddresses` at which nobody was named. */
+  /** The entries of `otherAddresses` that are not the address of any listed member. */
   #unlistedAddresses: readonly Address[] = [];
-  /** To all that are named, and back to those that are connected without being named. */
+  /** Links to all listed peers, plus dial-back links to connected peers that are not listed. */
   readonly #links = new Map<MemberId, Link>();
   /** Links with frames for the next `flush`. */
   readonly #unflushed = new Set<Link>();
   readonly #received = new Map<MemberId, ReceivedTraffic>();
   #listeners: Listener[] = [];
-  /** Accepted before all listeners were there. */
+  /** Connections accepted during startup, held until all listeners are ready. Null afterwards. */
   #earlyConnections: Connection[] | null = [];
   #ticker: Scheduled | null = null;
   #closed = false;
@@ -223,9 +226,12 @@ class Links implements PeerTransport {
     else this.#acceptor.accept(connection);
   }
 
-  /** Makes the link to one member what it should be: none, one to where it was named, or one to where it says it is. */
+  /**
+   * Creates, updates or closes the link to one member, according to the member list and the member's inbound
+   * connection.
+   */
   #reconcileLink(id: MemberId): void {
-    // What a link tells of its change may have led its owner to close everything.
+    // The handler of an earlier link event may have closed the transport.
     if (this.#closed) return;
     const listed = this.#listed.get(id);
     const advertised = this.#advertisedByPeer.get(id) ?? [];
@@ -252,7 +258,10 @@ class Links implements PeerTransport {
     this.#onInboundChanged(peer);
   }
 
-  /** Does what a peer's connection, or its end, asks for; tells of a link that ends with it. */
+  /**
+   * Reconciles the link after a peer's inbound connection opens or closes. Emits `linkLost` if that closes a link that
+   * was up.
+   */
   #onInboundChanged(peer: MemberId): void {
     const wasUp = this.#links.get(peer)?.connected === true;
     this.#reconcileLink(peer);

@@ -1,23 +1,26 @@
 /**
- * Links between the members of a cluster: ordered frames to a peer, best effort.
+ * The transport between cluster members: ordered, best-effort delivery of frames. Payloads are opaque to it.
  *
- * Promises: frames of one link arrive in order, each at most once, whole and checked, and only between members of the
- * same cluster that speak the same version; a frame that cannot be sent is dropped and counted (queues are bounded);
- * a broken link is reported at once and taken up again with back-off. There is a link to each peer that the owner names,
- * and one back to each member that is connected to us without being named. Must not know what frames mean.
+ * Guarantees:
+ * - The frames of one link arrive in order, at most once, complete and checksummed.
+ * - Only members of the same cluster with a common protocol version exchange frames.
+ * - Queues are bounded. A frame that cannot be sent is dropped and counted.
+ * - A broken link is reported immediately and reconnected with backoff.
+ *
+ * There is a link to each peer passed to `setPeers`, and a dial-back link to each other member that connects to us.
  */
 import type { Address, ClusterId, GroupId, MemberId } from "../../environment.ts";
 
-/** What a frame carries. The numbers are part of the wire format. */
+/** The type of a frame's payload. The numbers are part of the wire format. */
 export const FrameKind = {
   /** A consensus engine's message. */
   engine: 1,
   /** A follower's batch of commands for its leader. */
   forward: 2,
-  /** A question to another replica and its answer (leases, member lists). */
+  /** An RPC request to another replica, and its response (leases, member lists). */
   request: 3,
   response: 4,
-  /** A piece of a snapshot, and what was received of it. */
+  /** A chunk of a snapshot, and the acknowledgement of the chunks received. */
   snapshotChunk: 5,
   snapshotAck: 6,
 } as const;
@@ -25,7 +28,7 @@ export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 
 export interface Peer {
   readonly id: MemberId;
-  /** Tried in turn. */
+  /** The peer's addresses, which are tried round-robin. */
   readonly addresses: readonly Address[];
 }
 
@@ -36,11 +39,17 @@ export interface TransportIdentity {
 
 export interface TransportEvents {
   frame(from: MemberId, group: GroupId, kind: FrameKind, payload: Uint8Array): void;
-  /** The link towards the peer is up: frames sent from now on go out. */
+  /** Called when the link to the peer is up and can carry frames. */
   linkUp(peer: MemberId): void;
-  /** It was up and broke, or could not be set up (refused, timed out, turned away). Told once per loss or attempt. */
+  /**
+   * Called once each time a link breaks or a connection attempt fails (connection refused, timeout, handshake
+   * rejected).
+   */
   linkLost(peer: MemberId, reason: Error): void;
-  /** A peer, and it is that member of this cluster, says that this member was removed. Told with each such answer. */
+  /**
+   * Called for each handshake response in which the expected member of this cluster reports that this member was
+   * removed.
+   */
   removed?(by: MemberId): void;
 }
 
@@ -53,11 +62,14 @@ export interface LinkStatus {
 }
 
 export interface Transport {
-  /** Queues a frame; false: dropped because the link is down or its queue is full (`bulk` frames are dropped earlier). */
+  /**
+   * Queues a frame. Returns false if it was dropped because the link is down, the frame is too large or the queue is
+   * full. `bulk` frames have a lower queue limit.
+   */
   send(to: MemberId, group: GroupId, kind: FrameKind, pieces: readonly Uint8Array[], bulk: boolean): boolean;
-  /** Sends what was queued since the last flush, one write per link. */
+  /** Sends the frames queued since the last flush, with one write per link. */
   flush(): void;
-  /** Whom to keep links to. Others that connect to us are linked back to as long as they stay. */
+  /** Sets the peers to keep links to. Other members that connect to us are dialled back while they stay connected. */
   setPeers(peers: readonly Peer[]): void;
   link(peer: MemberId): LinkStatus | null;
   close(): Promise<void>;

@@ -1,4 +1,4 @@
-/** Members that know of each other on one side only: dialled back, told that they are removed, never believed blindly. */
+/** Tests members of which only one lists the other: dial-back, notification of removal, and identity checks. */
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import fc from "fast-check";
@@ -23,15 +23,14 @@ interface Member {
   readonly frames: string[];
   /** "up 2", "lost 2: reason", "removed by 2", in order. */
   readonly events: string[];
-  /** Warnings. */
   readonly warnings: string[];
 }
 
 interface MemberOptions {
   readonly id: MemberId;
-  /** Default: "m" and its id. */
+  /** Default: "m" followed by the member ID. */
   readonly host?: string;
-  /** Default: where it listens. */
+  /** Default: the listen address. */
   readonly advertised?: readonly Address[];
   readonly others?: readonly Address[];
   readonly removed?: ReadonlySet<MemberId>;
@@ -81,7 +80,7 @@ class TestNetwork {
     return { id, transport, machine, frames, events, warnings };
   }
 
-  /** Somebody on a machine of its own who gives everybody the same answer. */
+  /** Starts a fake peer on its own machine that sends the same handshake response to every caller. */
   async startFakePeer(host: string, response: HandshakeResponse): Promise<void> {
     const { environment } = this.machine(host, { debug() {}, info() {}, warn() {}, error() {} });
     await environment.network.listen(addressOf(host), (connection) => {
@@ -108,7 +107,7 @@ function send(from: Member, to: MemberId, text: string): boolean {
   return sent;
 }
 
-/** The first names the second, which names nobody: a new leader, and a member that was away. */
+/** Starts a new leader and a member that was offline. The leader lists the member, whose own member list is empty. */
 async function leaderAndAbsent(
   overrides: Partial<MemberOptions> = {},
 ): Promise<{ net: TestNetwork; leader: Member; absent: Member }> {
@@ -121,8 +120,8 @@ async function leaderAndAbsent(
   return { net, leader, absent };
 }
 
-suite("a member that is connected without being named", () => {
-  test("is dialled back where it says that it can be reached, and can be answered", async () => {
+suite("a connected peer that is not in the member list", () => {
+  test("is dialled back at its advertised address, so that frames flow both ways", async () => {
     const { net, leader, absent } = await leaderAndAbsent();
     assert.deepEqual(absent.events, ["up 1"]);
     assert.equal(send(leader, 2n, "append"), true);
@@ -133,7 +132,7 @@ suite("a member that is connected without being named", () => {
     assert.deepEqual([leader.events, absent.events], [["up 2"], ["up 1"]], "both links stay up");
   });
 
-  test("is let go of when its own connection ends, with a report", async () => {
+  test("loses its dial-back link, with a linkLost event, when it disconnects", async () => {
     const { net, leader, absent } = await leaderAndAbsent();
     leader.transport.setPeers([]);
     await net.advance(50);
@@ -147,7 +146,7 @@ suite("a member that is connected without being named", () => {
     assert.deepEqual(absent.events, ["up 1", lost, "up 1"]);
   });
 
-  test("is let go of when it dies and cannot be reached again", async () => {
+  test("is no longer dialled after it crashes", async () => {
     const { net, leader, absent } = await leaderAndAbsent();
     leader.machine.crash();
     await net.advance(10_000);
@@ -158,7 +157,7 @@ suite("a member that is connected without being named", () => {
     assert.equal(absent.events.length, length, "there are no further attempts");
   });
 
-  test("keeps its link when it is named, and when it is not any more", async () => {
+  test("keeps its link when it is added to the member list and removed again", async () => {
     const { net, absent } = await leaderAndAbsent();
     absent.transport.setPeers([peer(1n)]);
     await net.advance(5_000);
@@ -169,7 +168,7 @@ suite("a member that is connected without being named", () => {
     assert.equal(send(absent, 1n, "still here"), true);
   });
 
-  test("that let go of us, while we name it by now, is connected anew, and dials back itself", async () => {
+  test("dials back if we start listing it just as it stops listing us", async () => {
     const { net, leader, absent } = await leaderAndAbsent();
     absent.transport.setPeers([peer(1n)]);
     leader.transport.setPeers([]);
@@ -180,7 +179,7 @@ suite("a member that is connected without being named", () => {
     assert.deepEqual([leader.frames, absent.frames], [["2: question"], ["1: answer"]]);
   });
 
-  test("has a link both ways in the end if one of the two names the other, and none if neither does", async () => {
+  test("eventually has links in both directions if either member lists the other, and none otherwise", async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(fc.nat(), { minLength: 1, maxLength: 12 }), async (draws) => {
         const net = new TestNetwork();
@@ -210,7 +209,7 @@ suite("a member that is connected without being named", () => {
     );
   });
 
-  test("that does not say where it can be reached is heard, as before", async () => {
+  test("can send frames but is not dialled back if it advertises no address", async () => {
     const { net, leader, absent } = await leaderAndAbsent({ advertised: [] });
     assert.equal(send(leader, 2n, "append"), true);
     await net.advance(10);
@@ -219,7 +218,7 @@ suite("a member that is connected without being named", () => {
     assert.equal(absent.transport.link(1n), null);
   });
 
-  test("is not taken for whoever is found at its address", async () => {
+  test("gets no link if a different member listens at its advertised address", async () => {
     const net = new TestNetwork();
     const other = await net.start({ id: 3n });
     const liar = await net.start({ id: 1n, advertised: [addressOf("m3")] });
@@ -236,7 +235,7 @@ suite("a member that is connected without being named", () => {
     assert.equal(member.warnings.length, 1, "the failure is logged once");
   });
 
-  test("is turned away, and not dialled, when there are too many of its kind", async () => {
+  test("is refused and not dialled back when maxUnknownPeers is reached", async () => {
     const net = new TestNetwork();
     const member = await net.start({ id: 9n, limits: { maxUnknownPeers: 2 } });
     const unlistedPeers = [];
@@ -258,7 +257,7 @@ suite("a member that is connected without being named", () => {
 });
 
 suite("a peer that moved", () => {
-  /** The second member names the first where it was before; the first knows where the second is. */
+  /** Member 2 lists member 1 at its old address, and member 1 lists member 2 at the correct one. */
   async function startWithMovedLeader(): Promise<{ net: TestNetwork; leader: Member; absent: Member }> {
     const net = new TestNetwork();
     const absent = await net.start({ id: 2n });
@@ -272,7 +271,7 @@ suite("a peer that moved", () => {
     return { net, leader, absent };
   }
 
-  test("is found where it says that it is, however often its old addresses are named", async () => {
+  test("is reached at its advertised address, even if setPeers keeps listing stale addresses", async () => {
     const { net, leader, absent } = await startWithMovedLeader();
     assert.equal(absent.events.at(-1), "up 1");
     const { length } = absent.events;
@@ -285,7 +284,7 @@ suite("a peer that moved", () => {
     assert.equal(absent.events.length, length, "the link stayed up");
   });
 
-  test("while we did is found where somebody may be, and who stayed is not asked for it", async () => {
+  test("is found through otherAddresses if both members moved, without trying the address of a member that stayed", async () => {
     const net = new TestNetwork();
     const stayed = await net.start({ id: 3n });
     const one = await net.start({ id: 1n, host: "new1", others: [addressOf("new2"), addressOf("m3")] });
@@ -299,7 +298,7 @@ suite("a peer that moved", () => {
     assert.deepEqual(stayed.warnings, []);
   });
 
-  test("is looked for at both places, and each failure is told once", async () => {
+  test("is dialled at both its listed and its advertised address, with one warning for each", async () => {
     const { net, leader, absent } = await startWithMovedLeader();
     leader.machine.crash();
     absent.warnings.length = 0;
@@ -311,7 +310,7 @@ suite("a peer that moved", () => {
 });
 
 suite("a removed member", () => {
-  test("is told by whoever knows, each time it asks", async () => {
+  test("is notified of its removal on every connection attempt", async () => {
     const net = new TestNetwork();
     const member = await net.start({ id: 1n, removed: new Set([2n]) });
     const removed = await net.start({ id: 2n });
@@ -326,7 +325,7 @@ suite("a removed member", () => {
     assert.deepEqual([member.events, member.frames], [[], []]);
   });
 
-  test("that was connected is told when those that stay have let go of it", async () => {
+  test("that is still connected is notified once the other member stops listing it", async () => {
     const net = new TestNetwork();
     const removedIds = new Set<MemberId>();
     const member = await net.start({ id: 1n, removed: removedIds });
@@ -335,7 +334,7 @@ suite("a removed member", () => {
     removed.transport.setPeers([peer(1n)]);
     await net.advance(50);
     removedIds.add(2n);
-    // For a while it is still named, so that it gets its removal as an entry.
+    // The member stays listed for a while, so that it receives the log entry that removes it.
     member.transport.setPeers([peer(2n)]);
     await net.advance(4_000);
     assert.deepEqual(removed.events, ["up 1"]);
@@ -364,7 +363,7 @@ suite("a removed member", () => {
     ["a refusal with an unknown code", { code: 99 }],
   ];
   for (const [description, overrides] of ignoredResponses) {
-    test(`does not believe ${description}`, async () => {
+    test(`emits no removed event for ${description}`, async () => {
       const net = new TestNetwork();
       await net.startFakePeer("m1", { ...removalResponse, ...overrides });
       const member = await net.start({ id: 2n });
@@ -379,7 +378,7 @@ suite("a removed member", () => {
     });
   }
 
-  test("believes the member that was asked for", async () => {
+  test("emits a removed event for a removal notice from the expected member", async () => {
     const net = new TestNetwork();
     await net.startFakePeer("m1", removalResponse);
     const member = await net.start({ id: 2n });

@@ -1,4 +1,4 @@
-/** A transport with a record of what it told its owner. For tests only. */
+/** Test fixture: a transport that records its frames, events and log lines. */
 
 import type { Address, Environment, GroupId, Logger, MemberId, Random } from "../../../environment.ts";
 import { VirtualRandom } from "../../../simulator/virtual/random.ts";
@@ -24,7 +24,7 @@ export interface TestMember {
   readonly log: string[];
 }
 
-/** A repeatable source of chance. */
+/** Returns a deterministic random number generator. */
 export function seededRandom(seed: number): Random {
   return new VirtualRandom(new SeededRandom(seed));
 }
@@ -41,7 +41,7 @@ export function recordingLogger(lines: string[]): Logger {
 export interface TestMemberOptions {
   readonly id: MemberId;
   readonly clusterId?: bigint;
-  /** Default: a port that is the member's own, 7000 plus its id. */
+  /** Default: 7000 plus the member ID. */
   readonly port?: number;
   readonly limits?: Partial<TransportLimits>;
   readonly seed?: number;
@@ -66,7 +66,7 @@ export function addressOf(port: number): Address {
   return { host: hostOf(port), port };
 }
 
-/** @param environmentAt what a new process has on the host that a port belongs to. */
+/** @param environmentAt returns the environment of a new process on the host that the port belongs to. */
 export async function startMember(
   environmentAt: (port: number) => Pick<Environment, "clock" | "network">,
   options: TestMemberOptions,
@@ -97,7 +97,7 @@ export async function startMember(
   return { id, transport, address, frames, events, log };
 }
 
-/** A text as a frame's pieces. */
+/** Encodes a string as the pieces of a frame payload. */
 export function text(value: string): Uint8Array[] {
   return [new TextEncoder().encode(value)];
 }

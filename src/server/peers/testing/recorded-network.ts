@@ -1,4 +1,4 @@
-/** What members ask of the network, in order. For tests only. */
+/** Test fixture that records connection attempts and connections in order. */
 import assert from "node:assert/strict";
 import type { Address, Network } from "../../../environment.ts";
 import { VirtualConnection } from "../../../simulator/virtual/connection.ts";
@@ -8,14 +8,14 @@ export interface RecordedEnd {
   readonly connection: VirtualConnection;
   /** The port that was dialled. */
   readonly port: number;
-  /** Whether this is the end of who dialled. */
+  /** True for the dialling end, false for the accepting end. */
   readonly dialled: boolean;
 }
 
 export class RecordedNetwork {
-  /** Every end of every connection that came up. */
+  /** Both ends of every connection that was established. */
   readonly ends: RecordedEnd[] = [];
-  /** Each attempt: when, and to which port. */
+  /** The time and target port of each connection attempt. */
   readonly attempts: { readonly at: number; readonly port: number }[] = [];
   readonly #timeline: Timeline;
 
@@ -23,7 +23,7 @@ export class RecordedNetwork {
     this.#timeline = timeline;
   }
 
-  /** A process's network, recorded. */
+  /** Wraps a process's network so that its connections are recorded. */
   wrap(network: Network): Network {
     return {
       listen: async (address, accept) => {
@@ -46,7 +46,7 @@ export class RecordedNetwork {
     return this.ends.map(({ connection }) => connection);
   }
 
-  /** The ends of who dialled `port`, that are open. */
+  /** Returns the dialling ends of the open connections to `port`. */
   dialled(port: number): VirtualConnection[] {
     const ends = this.ends.filter((end) => end.dialled && end.port === port && !end.connection.closed);
     return ends.map(({ connection }) => connection);

@@ -1,4 +1,4 @@
-/** Several transports on one simulated network. For tests only. */
+/** Test fixture: several transports on one simulated network. */
 import assert from "node:assert/strict";
 import type { Environment, Scheduled } from "../../../environment.ts";
 import { ClockRate, VirtualClock } from "../../../simulator/virtual/clock.ts";
@@ -11,22 +11,22 @@ import { FrameKind } from "../transport.ts";
 import { hostOf, peer, startMember, type TestMember, type TestMemberOptions, text } from "./member.ts";
 import { RecordedNetwork } from "./recorded-network.ts";
 
-/** One way; a connection is up after twice of it. */
+/** One-way network delay. Establishing a connection takes twice as long. */
 const DELAY_MS = 0.5;
-/** Ports of all tests: each number modulo 100 has a host of its own. */
+/** Number of simulated hosts. A port belongs to the host numbered `port % 100`. */
 const HOSTS = 100;
 
-/** What a process in this world has. */
+/** The clock and network of one simulated process. */
 export type TestEnvironment = Pick<Environment, "clock" | "network">;
 
 export class World {
   readonly timeline: Timeline = new Timeline(settle);
-  /** The network, for its faults. */
+  /** The simulated network, used to inject faults. */
   readonly faults: VirtualNetwork;
   readonly members: TestMember[] = [];
-  /** What was asked of the network. */
+  /** The recorded connection attempts and connections. */
   readonly network: RecordedNetwork = new RecordedNetwork(this.timeline);
-  /** Timers that were neither run nor cancelled. */
+  /** Number of timers that have neither fired nor been cancelled. */
   pendingTimers = 0;
 
   constructor(seed = 1) {
@@ -36,11 +36,11 @@ export class World {
       minDelayMs: DELAY_MS,
       maxDelayMs: DELAY_MS,
     });
-    // A host that has power refuses; without, it would be silent.
+    // Mark every host as up, so that a closed port refuses connections instead of timing out.
     for (let port = 0; port < HOSTS; port++) this.faults.host(hostOf(port)).up = true;
   }
 
-  /** A process on the host that a port belongs to. */
+  /** Creates a process on the host that the port belongs to, and returns its environment. */
   environmentAt(port: number): TestEnvironment {
     const process = new VirtualProcess(this.timeline);
     const network = this.network.wrap(this.faults.attach(hostOf(port), process));
@@ -63,12 +63,12 @@ export class World {
     return member;
   }
 
-  /** Lets time pass. */
+  /** Advances simulated time. */
   async advance(ms: number): Promise<void> {
     await this.timeline.run(ms);
   }
 
-  /** Whether nothing gets through between two members. */
+  /** Blocks traffic between two members in both directions. */
   partition(one: bigint, other: bigint): void {
     this.faults.block(`m${one}`, `m${other}`);
     this.faults.block(`m${other}`, `m${one}`);
@@ -76,7 +76,7 @@ export class World {
 
   async close(): Promise<void> {
     for (const member of this.members) await member.transport.close();
-    // What is still on its way arrives; then there must be nothing left to wait for.
+    // Let in-flight data arrive. No timer may remain after that.
     await this.advance(60_000);
     assert.equal(this.pendingTimers, 0, "a closed transport leaves no timer");
   }
@@ -105,7 +105,7 @@ export function createWorld(seed = 1): World {
   return new World(seed);
 }
 
-/** Two members that know each other, with their links up. */
+/** Starts two members that list each other, and waits until both links are up. */
 export async function startPair(
   limits: TestMemberOptions["limits"] = {},
   seed = 1,
