@@ -1,11 +1,11 @@
 /**
- * A batch: the records that one sync makes durable together, closed by a commit record.
+ * A batch is the group of records that one sync makes durable. It ends with a commit record.
  *
  *     | record | record | ... | commit: header, digest, previous chain, count, bytes |
  *
- * The digest binds all records of the batch in their order; the chain binds the batch to all before it. One batch is
- * written at a time, and its successor is begun only when it is on disk: any valid record of batch n+1 proves that batch
- * n was durable.
+ * The digest covers all records of the batch in order, and the chain hash covers the batch and all earlier ones. A
+ * batch is written only after the previous one is on disk, so any valid record of batch n+1 proves that batch n was
+ * durable.
  */
 import { mix } from "./checksum.ts";
 import {
@@ -19,16 +19,16 @@ import {
   RecordType as Type,
 } from "./record.ts";
 
-/** Data bytes of a commit record. */
+/** Size of a commit record's data. */
 const commitDataBytes = 16;
 export const commitRecordBytes: number = recordBytes(commitDataBytes);
 
-/** Data from this size on is not copied into the arena. */
+/** Data of at least this size is written as a separate piece instead of being copied into the arena. */
 const zeroCopyMinBytes = 16 * 1024;
-/** Headers and small data are gathered in buffers of this size; the first is used again for each batch. */
+/** Size of the arena buffers that collect headers and small data. The first arena is reused for every batch. */
 const arenaBytes = 128 * 1024;
 
-/** What a commit record says of its batch. */
+/** The contents of a commit record. */
 export interface Commit {
   readonly digest: number;
   readonly previousChain: number;
@@ -43,12 +43,12 @@ export interface EncodedBatch {
   readonly chain: number;
 }
 
-/** The chain behind a batch. */
+/** Returns the chain hash after batch `number`. */
 export function nextChain(previousChain: number, digest: number, number: number): number {
   return mix(mix(mix(previousChain, digest), number % 0x1_0000_0000), Math.floor(number / 0x1_0000_0000));
 }
 
-/** Null if this is not the data of a commit record. */
+/** Decodes the data of a commit record. Returns null if it has the wrong length. */
 export function decodeCommit(data: Uint8Array): Commit | null {
   if (data.length !== commitDataBytes) return null;
   const view = Buffer.from(data.buffer, data.byteOffset, data.length);
@@ -60,11 +60,11 @@ export function decodeCommit(data: Uint8Array): Commit | null {
   };
 }
 
-/** Encodes one batch after the other. The pieces of a batch are valid until the next one is begun. */
+/** Encodes batches one at a time. A batch's pieces are valid only until the next call to `begin`. */
 export class BatchEncoder {
   readonly #firstArena: Buffer = Buffer.allocUnsafeSlow(arenaBytes);
   #arena: Buffer = this.#firstArena;
-  /** Bytes of the arena in use, and how many of them are already in `#pieces`. */
+  /** `#used` counts the arena bytes in use, and `#emitted` those that are already in `#pieces`. */
   #used = 0;
   #emitted = 0;
   #pieces: Uint8Array[] = [];
@@ -75,7 +75,7 @@ export class BatchEncoder {
   #offset = 0;
   #number = 0;
 
-  /** Begins batch `number`, which will stand at `offset` of the segment with this seed. */
+  /** Starts batch `number`, which will be written at `offset` in the segment with the given checksum seed. */
   begin(segmentSeed: number, offset: number, number: number): void {
     this.#arena = this.#firstArena;
     this.#used = 0;
@@ -111,7 +111,7 @@ export class BatchEncoder {
     this.#records++;
   }
 
-  /** Closes the batch. */
+  /** Adds the commit record and returns the encoded batch. */
   finish(previousChain: number): EncodedBatch {
     const chain = nextChain(previousChain, this.#digest, this.#number);
     const data = Buffer.alloc(commitDataBytes);

@@ -1,20 +1,22 @@
 /**
- * The checksums of the disk formats.
+ * Checksums for the on-disk formats.
  *
- * CRC-32 as zlib has it: in Node it runs at more than 5 GB/s, and it finds every error of up to 32 bits in a row. Each
- * checksum starts from a seed that names the place the bytes belong to (file and offset), so that good bytes in a wrong
- * place, from a misdirected write or an older life of the file, do not pass.
+ * The algorithm is zlib's CRC-32, which runs at more than 5 GB/s in Node and detects every burst error of up to 32
+ * bits. Each checksum is seeded with the location of the data (file and offset), so that valid bytes in the wrong
+ * place, from a misdirected write or an earlier use of the file, fail verification.
  */
 import { crc32 } from "node:zlib";
 
-/** CRC-32 of the data, begun from any 32-bit seed. Different seeds never give one result for the same data. */
+/**
+ * Returns the CRC-32 of `data` with a 32-bit seed. For the same data, different seeds always give different results.
+ */
 export function checksum(data: Uint8Array, seed: number): number {
   return crc32(data, seed);
 }
 
 /**
- * Folds a 32-bit number into a 32-bit hash; the order of foldings matters. Not linear like a CRC, so that records that
- * deceive their own checksum do not deceive the hash over all of a batch in the same way.
+ * Mixes a 32-bit value into an order-dependent 32-bit hash. Unlike a CRC it is not linear, so corruption that passes a
+ * record's own checksum is unlikely to pass the batch digest as well.
  */
 export function mix(hash: number, value: number): number {
   let mixed = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) ^ value;

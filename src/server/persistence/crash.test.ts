@@ -1,6 +1,6 @@
 /**
- * Random workloads on a disk that loses what it may, with a crash at any operation, life after life: whatever was told
- * to be durable is there, nothing else is, in the order in which it was written.
+ * Runs random workloads with repeated crashes at random disk operations, on a disk that may lose unsynced data. After
+ * each crash, the recovered state must be a prefix of the writes that includes every write reported as durable.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,28 +11,31 @@ import { applyWrite, describeEntries, emptyImage, entriesAfter, type LogImage, l
 import { Machine, membership, type OpenedStorage, snapshotContent, writeOf } from "./testing/machine.ts";
 
 interface Snapshot {
-  /** Writes given before its commit was begun. */
+  /** Number of writes submitted before the snapshot's commit started. */
   readonly afterWrite: number;
   readonly meta: SnapshotMeta;
   readonly content: string;
 }
 
-/** One group's history since the last start. */
+/** Model of one group's writes and snapshots since the last startup. */
 class GroupModel {
-  /** Images by write, from the one at the start (0). */
+  /** The expected state after each write. Element 0 is the state at startup. */
   images: LogImage[] = [emptyImage];
-  /** Published for sure, and those whose commit was begun after it. */
+  /**
+   * The last snapshot known to be published. `candidates` holds later ones whose commit started but may not have
+   * finished.
+   */
   published: Snapshot | null = null;
   candidates: Snapshot[] = [];
   committed = 0;
-  /** The last write that was told to be durable. */
+  /** Number of the last write that was reported as durable. */
   lastDurable = 0;
 
   get current(): LogImage {
     return this.images.at(-1) ?? emptyImage;
   }
 
-  /** Checks what a start found, and goes on from it. */
+  /** Checks the recovered state against the model, then resets the model to that state. */
   checkRecovered(found: Recovered, content: string | null, context: string): void {
     const snapshots = [this.published, ...this.candidates];
     const snapshot =
@@ -78,7 +81,7 @@ function randomEntry(random: SeededRandom, index: number, epoch: number): Entry 
   return { index, epoch, kind, data: kind === 3 ? Buffer.alloc(0) : Buffer.alloc(size, `${epoch}:${index};`) };
 }
 
-/** Does one random thing to a group. */
+/** Performs one random operation on a group and updates its model. */
 async function randomOperation(
   machine: Machine,
   random: SeededRandom,
@@ -95,7 +98,7 @@ async function randomOperation(
   };
   const last = lastOf(model.current);
   const durable = lastOf(model.images[running.durable.get(id) ?? 0] ?? emptyImage).index;
-  // What was agreed on is never truncated.
+  // Committed entries are never truncated.
   model.committed = Math.max(model.committed, Math.min(durable, last.index) - random.below(3));
   const roll = random.below(100);
   if (roll < 60) {
@@ -113,7 +116,7 @@ async function randomOperation(
   } else if (roll < 66) {
     write({ state: Buffer.from(`vote ${model.images.length}`) });
   } else if (roll < 80) {
-    // A snapshot of what was agreed on here, or one from a leader that is ahead.
+    // Either a local snapshot of committed entries, or a snapshot received from a leader that is ahead.
     const localEntry = model.current.entries[random.below(model.current.entries.length)];
     const received = random.chance(0.4);
     const position = received
@@ -152,7 +155,10 @@ async function check(running: OpenedStorage, models: readonly GroupModel[], cont
   }
 }
 
-/** One seed: lives of random work, each ended by a crash at a random operation, with crashes during recovery too. */
+/**
+ * Runs `count` incarnations of random work for one seed. Each ends with a crash at a random disk operation, possibly
+ * during recovery.
+ */
 async function runIncarnations(seed: number, count: number): Promise<void> {
   const machine = new Machine(seed);
   const random = new SeededRandom(seed * 7 + 1);
@@ -167,7 +173,7 @@ async function runIncarnations(seed: number, count: number): Promise<void> {
     if (checked === null) continue;
     let crashed = false;
     const work = (async () => {
-      // The work of a life that is over must not go on in the next one.
+      // The workload of a crashed incarnation must not continue into the next one.
       for (let step = 0; step < 120 && !crashed; step++) {
         const id = random.below(models.length);
         const model = models[id];
@@ -181,7 +187,7 @@ async function runIncarnations(seed: number, count: number): Promise<void> {
       }
       return "left";
     })();
-    // Settling is also a part of the work, so it is over when nothing has happened for a while.
+    // The workload also calls `settle`, so it counts as stopped only after several rounds without disk operations.
     let ended: string | null = null;
     for (let idle = 0; ended === null && idle < 3; idle++) {
       const before: number = machine.disk.operations;
@@ -201,6 +207,6 @@ async function runIncarnations(seed: number, count: number): Promise<void> {
   await last.storage.close();
 }
 
-test("a crash at any operation, in life after life, loses nothing durable and invents nothing (scenarios 39, 46, 48)", async () => {
+test("repeated crashes at random operations lose no durable write and recover no unwritten data (scenarios 39, 46, 48)", async () => {
   for (let seed = 1; seed <= 60; seed++) await runIncarnations(seed, 12);
 });

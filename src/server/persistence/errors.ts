@@ -1,7 +1,7 @@
-/** The errors this room ends with, and what a disk's error means to it. */
+/** Storage errors, and classification of system errors from the disk. */
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 
-/** Whether a write failed because it did not fit: nothing was promised, it may be tried again. */
+/** Returns true if a write failed for lack of space or quota. The write was not acknowledged and may be retried. */
 export function isFull(error: unknown): boolean {
   const code = codeOf(error);
   return code === "ENOSPC" || code === "EDQUOT";
@@ -36,22 +36,22 @@ export const repairAdvice: string =
   "Stop all members and run quorate repair DIR... --output NEW_DIR with their data directories, or restore a backup. " +
   "If the other members still have a quorum, replace this member instead";
 
-/** `DATA_CORRUPT`: what was durable cannot be read back, and nothing here can make it good. */
+/** Creates a `DATA_CORRUPT` error: durable data cannot be read back or repaired locally. */
 export function corrupt(message: string, cause?: unknown): QuorateError {
   return new QuorateError("DATA_CORRUPT", GrpcStatus.dataLoss, message, { cause });
 }
 
-/** `DATA_DIR`: the data directory is not one this member may use. */
+/** Creates a `DATA_DIR` error: this member cannot use the data directory. */
 export function wrongDirectory(message: string, cause?: unknown): QuorateError {
   return new QuorateError("DATA_DIR", GrpcStatus.failedPrecondition, message, { cause });
 }
 
-/** `STORAGE_FAILED`: the store is poisoned or closed. */
+/** Creates a `STORAGE_FAILED` error: the storage has failed permanently or is closed. */
 export function storageFailed(message: string, cause?: unknown): QuorateError {
   return new QuorateError("STORAGE_FAILED", GrpcStatus.internal, message, { cause });
 }
 
-/** `DISK_FULL`: no room; the same call may succeed once there is. */
+/** Creates a `DISK_FULL` error. The call may be retried once space is available. */
 export function diskFull(message: string, cause?: unknown): QuorateError {
   return new QuorateError("DISK_FULL", GrpcStatus.resourceExhausted, message, { cause, retryable: true });
 }

@@ -1,10 +1,10 @@
-/** Disk faults as scripts, one to a known scenario of other systems' bug trackers. */
+/** Scripted disk faults. Numbered scenarios reproduce failures reported in other systems' bug trackers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { QuorateError } from "../../errors.ts";
 import { entry, Machine, membership, snapshotContent, takeSnapshot, writeOf } from "./testing/machine.ts";
 
-/** The segment that is written to, and where its content ends. */
+/** Returns the path of the newest segment and the offset at which its content ends. */
 function lastSegment(machine: Machine): { path: string; end: number } {
   const path =
     machine.disk.files
@@ -17,7 +17,7 @@ function lastSegment(machine: Machine): { path: string; end: number } {
   return { path, end };
 }
 
-/** A log of `count` writes of one entry each, one sync each; ends without a tail hint. */
+/** Writes and syncs `count` entries one at a time, without a tail hint. Returns the end offset of each batch. */
 async function writeLog(machine: Machine, count: number): Promise<number[]> {
   const { storage } = await machine.open();
   const ends: number[] = [];
@@ -35,12 +35,12 @@ function flipBit(machine: Machine, path: string, at: number): void {
   });
 }
 
-test("scenario 44: remains of a batch that was being written are dropped, and said", async () => {
+test("scenario 44: a torn last batch is dropped and reported", async () => {
   const machine = new Machine(1);
   const [, second = 0] = await writeLog(machine, 3);
   const { path, end } = lastSegment(machine);
   machine.crash();
-  // Nothing vouches for the third write: no later batch, no hint. Its last sector never made it to the disk.
+  // Zero the end of the third write. No later batch or tail hint shows that it was durable.
   machine.alter(path, (content) => content.fill(0, second + 40, end));
   const { storage } = await machine.open({ repairable: false });
   const { recovered } = storage.group(0);
@@ -50,7 +50,7 @@ test("scenario 44: remains of a batch that was being written are dropped, and sa
   );
   assert.equal(recovered.untrusted, false);
   assert.match(recovered.findings.join(), /dropped a batch that was being written.*\.log at byte \d+/);
-  // What was dropped does not come back to life, and what is written in its place is kept.
+  // The dropped entry does not reappear, and its replacement is kept.
   storage.group(0).write(writeOf(1, { entries: [entry(3, 2, "another third")] }));
   await storage.close();
   const again = (await machine.open({ repairable: false })).storage.group(0).recovered;
@@ -58,7 +58,7 @@ test("scenario 44: remains of a batch that was being written are dropped, and sa
   assert.equal(Buffer.from(again.entries[2]?.data ?? "").toString(), "another third");
 });
 
-test("scenario 44: a bad record in front of valid ones is damage, not a torn tail", async () => {
+test("scenario 44: a bad record followed by valid ones is treated as damage, not as a torn tail", async () => {
   for (const damagedBatch of [0, 1, 2]) {
     const machine = new Machine(2);
     const ends = await writeLog(machine, 4);
@@ -91,7 +91,7 @@ test("scenario 44: damage in a segment that is not the last is never a torn tail
   assert.equal((await machine.open()).storage.group(0).recovered.untrusted, true);
 });
 
-test("a rotten last batch is told from a torn one by the tail hint, once that is written", async () => {
+test("a corrupt last batch is distinguished from a torn one once the tail hint is written", async () => {
   for (const hinted of [false, true]) {
     const machine = new Machine(4);
     const ends = await writeLog(machine, 3);
@@ -108,7 +108,7 @@ test("a rotten last batch is told from a torn one by the tail hint, once that is
   }
 });
 
-test("any number of batches after the last tail hint can look torn, and their bytes are not cut off", async () => {
+test("several damaged batches after the last tail hint look like a torn tail, and their bytes are preserved", async () => {
   const machine = new Machine(4);
   const ends = await writeLog(machine, 8);
   const { path, end } = lastSegment(machine);
@@ -122,7 +122,7 @@ test("any number of batches after the last tail hint can look torn, and their by
   assert.deepEqual(machine.contentOf(path), damaged);
 });
 
-test("a log whose end was lost without a trace is noticed by the tail hint", async () => {
+test("the tail hint detects a lost last segment", async () => {
   const machine = new Machine(5);
   const { storage } = await machine.open();
   storage.group(0).write(writeOf(1, { state: Buffer.from("vote") }));
@@ -132,7 +132,7 @@ test("a log whose end was lost without a trace is noticed by the tail hint", asy
   assert.equal((await machine.open()).storage.group(0).recovered.untrusted, true);
 });
 
-test("an engine's promise is kept where it can still be read, also behind damage", async () => {
+test("the engine state is recovered even if it follows a damaged record", async () => {
   const machine = new Machine(6);
   const ends = await writeLog(machine, 2);
   machine.crash();
@@ -148,7 +148,7 @@ test("an engine's promise is kept where it can still be read, also behind damage
   assert.equal(Buffer.from(recovered.state ?? "").toString(), "voted for 7");
 });
 
-test("scenario 45: a failed sync poisons the store, however the next one would end", async () => {
+test("scenario 45: a failed sync fails the storage permanently, even if later syncs would succeed", async () => {
   for (const target of [".log", "spare.new", "tail"]) {
     const machine = new Machine(7);
     const running = await machine.open({ segmentBytes: 65536 });
@@ -162,7 +162,7 @@ test("scenario 45: a failed sync poisons the store, however the next one would e
       return true;
     };
     if (target === "spare.new") {
-      // The spare was made at the start: use it up, so that the next one is.
+      // The first spare segment was created at startup. Use it up, so that another is created.
       for (let index = 2; index <= 4; index++) {
         group.write(writeOf(index, { entries: [entry(index, 1, Buffer.alloc(30_000))] }));
         await machine.settle();
@@ -209,7 +209,7 @@ test("scenario 45: a snapshot whose sync failed is not published", async () => {
   assert.equal(recovered.entries.length, 1);
 });
 
-test("scenario 47: a full disk is told early, writes wait in order, and go on when there is room", async () => {
+test("scenario 47: a full disk is reported early, and blocked writes complete in order once space is freed", async () => {
   const machine = new Machine(9);
   const running = await machine.open({ segmentBytes: 4096 });
   const group = running.storage.group(0);
@@ -223,7 +223,7 @@ test("scenario 47: a full disk is told early, writes wait in order, and go on wh
       group.write(writeOf(number, { entries: [entry(number, 1, Buffer.alloc(300, number))] }));
     }
   };
-  // The next segment was made ahead: it still takes writes when no further one can be made.
+  // The preallocated segment still accepts writes when no further segment can be created.
   for (let step = 0; step < 10 && running.full.length === 0; step++) {
     writeEntries(1);
     await machine.settle();
@@ -246,7 +246,7 @@ test("scenario 47: a full disk is told early, writes wait in order, and go on wh
   });
   assert.deepEqual(running.full, [true]);
   assert.deepEqual(running.failures, []);
-  // Room again: everything goes through in order, and it is said.
+  // Once space is freed, all writes complete in order and `full(false)` is emitted.
   machine.disk.capacity = Number.POSITIVE_INFINITY;
   await machine.advance(1100);
   await machine.settle();
@@ -262,7 +262,7 @@ test("scenario 47: a full disk is told early, writes wait in order, and go on wh
   );
 });
 
-test("scenario 47: a start on a full disk reads everything, a close drops only what nobody was told of", async () => {
+test("scenario 47: on a full disk, recovery reads all entries and close drops only unacknowledged writes", async () => {
   const machine = new Machine(10);
   await writeLog(machine, 20);
   machine.crash();
@@ -282,7 +282,7 @@ test("scenario 47: a start on a full disk reads everything, a close drops only w
   assert.equal(again.durable.get(0), 1);
 });
 
-test("scenario 49: a batch written to the wrong place is not taken for good at either place", async () => {
+test("scenario 49: a misdirected write is detected, and only intact entries are recovered", async () => {
   for (const distance of [4096, -4096, 512, -512]) {
     const machine = new Machine(11);
     const running = await machine.open({ segmentBytes: 65536 });
@@ -308,7 +308,7 @@ test("scenario 49: a batch written to the wrong place is not taken for good at e
   }
 });
 
-test("a hung write holds back everything behind it and nothing in front of it", async () => {
+test("a hung sync blocks later writes, which complete when it returns", async () => {
   const machine = new Machine(12);
   const running = await machine.open();
   const group = running.storage.group(0);
@@ -327,7 +327,7 @@ test("a hung write holds back everything behind it and nothing in front of it", 
   assert.equal(running.durable.get(0), 3);
 });
 
-test("the disk begins within the call, not behind what else the caller's turn has to do", async () => {
+test("write() starts the disk operation synchronously", async () => {
   const machine = new Machine(12);
   const running = await machine.open();
   const group = running.storage.group(0);
@@ -345,7 +345,7 @@ test("the disk begins within the call, not behind what else the caller's turn ha
   assert.equal(running.durable.get(0), 2);
 });
 
-test("scenario 40: a snapshot that is being read stays readable when newer ones are published, then goes", async () => {
+test("scenario 40: an open snapshot stays readable when newer ones are published, and is deleted on close", async () => {
   const machine = new Machine(13);
   const { storage } = await machine.open();
   const group = storage.group(0);
@@ -355,7 +355,7 @@ test("scenario 40: a snapshot that is being read stays readable when newer ones 
   const reader = await group.openSnapshot();
   assert.ok(reader !== null);
   const firstBytes = Buffer.from(await reader.read(0, 1000));
-  // Two in quick succession, while the first is being sent.
+  // Publish two snapshots in quick succession while the first is being read.
   await Promise.all([
     takeSnapshot(group, { index: 2, epoch: 1, membership }, contents[1] ?? Buffer.of()),
     takeSnapshot(group, { index: 3, epoch: 1, membership }, contents[2] ?? Buffer.of()),
@@ -389,7 +389,7 @@ test("an older snapshot that is finished late does not replace a newer one", asy
   assert.equal((await machine.open()).storage.group(0).recovered.snapshot?.index, 3);
 });
 
-test("scenario 39: states outlive the segments they were written to", async () => {
+test("scenario 39: the engine state survives deletion of the segment it was written to", async () => {
   const machine = new Machine(15);
   const { storage } = await machine.open({ segmentBytes: 4096 });
   const group = storage.group(0);
@@ -409,7 +409,7 @@ test("scenario 39: states outlive the segments they were written to", async () =
   assert.deepEqual([recovered.snapshot?.index, recovered.entries.length], [100, 0]);
 });
 
-test("wrong local use is an assertion: gaps, numbers out of order, snapshots that are not there", async () => {
+test("misuse such as index gaps, out-of-order write numbers or unpublished snapshots throws InvariantViolation", async () => {
   const machine = new Machine(20);
   const { storage } = await machine.open();
   const group = storage.group(0);
@@ -427,7 +427,7 @@ test("wrong local use is an assertion: gaps, numbers out of order, snapshots tha
   await assert.rejects(group.release(1), { name: "InvariantViolation" });
 });
 
-test("a segment is not removed while its end is being cut off after a start", async () => {
+test("a segment is not deleted while it is being truncated after a restart", async () => {
   const machine = new Machine(31);
   const first = await machine.open({ segmentBytes: 4096 });
   for (let index = 1; index <= 60; index++) {
@@ -445,7 +445,8 @@ test("a segment is not removed while its end is being cut off after a start", as
   machine.disk.hangs = (operation, path) => operation === "remove" && path === oldest;
   const released = group.release(60);
   await machine.settle();
-  // The first write of this life makes a new segment, which says where the last one ends: that may be cut there now.
+  // The first write after the restart creates a segment that records where the previous one ends, and then truncates
+  // the previous one.
   machine.disk.hangs = (operation, path) => operation === "open" && path === last;
   group.write(writeOf(1, { entries: [entry(61, 1)] }));
   await machine.settle();
@@ -463,7 +464,7 @@ test("a segment is not removed while its end is being cut off after a start", as
   assert.deepEqual([again.findings, again.entries.map(({ index }) => index)], [[], [61]]);
 });
 
-test("on a full disk, finishing tells a snapshot that waits for the log, and one that comes later", async () => {
+test("on a full disk, finish() rejects pending and later snapshot commits", async () => {
   const machine = new Machine(32);
   const { storage, full } = await machine.open();
   const group = storage.group(0);
@@ -473,7 +474,7 @@ test("on a full disk, finishing tells a snapshot that waits for the log, and one
   await early.write(Buffer.from("early"));
   const late = await group.beginSnapshot({ index: 1, epoch: 1, membership });
   await late.write(Buffer.from("late"));
-  // No room for anything larger than what is there already, apart from the little that ends a snapshot.
+  // Leave only enough space to complete the snapshot files.
   machine.disk.capacity = machine.disk.used + 5_000;
   group.write(writeOf(2, { entries: [entry(2, 1, Buffer.alloc(100_000))] }));
   await machine.settle();

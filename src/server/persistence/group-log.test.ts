@@ -3,7 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { GroupLog } from "./group-log.ts";
 
-/** The plainest thing that could do the same: a list of epochs. */
+/** Reference model: a plain array with one epoch per entry. */
 class ReferenceLog {
   before = { index: 0, epoch: 0 as number | null };
   epochs: number[] = [];
@@ -30,7 +30,7 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ do: fc.constant("forget" as const), part: fc.double({ min: 0, max: 1, noNaN: true }) }),
 );
 
-test("a log in runs says the same as a plain list of epochs", () => {
+test("GroupLog matches a plain array of epochs under random operations", () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 30 }), (steps) => {
       const model = new ReferenceLog();
@@ -78,7 +78,7 @@ test("a log in runs says the same as a plain list of epochs", () => {
   );
 });
 
-test("a gap is wrong use", () => {
+test("appending with a gap or forgetting past the end throws InvariantViolation", () => {
   const log = new GroupLog({ index: 5, epoch: 2 });
   assert.throws(() => log.append({ index: 7, epoch: 2 }), {
     name: "InvariantViolation",

@@ -1,9 +1,9 @@
 /**
- * Which positions one group's log holds: the index and epoch of each entry, without its data. Epochs come in runs, so
- * this stays small however long the log is.
+ * Tracks the index and epoch of each entry in one group's log, without the data. Epochs are run-length encoded, so the
+ * structure stays small however long the log is.
  *
  *     before   first                     last
- *       |--------|---- epoch 3 ----|-- 5 --|      before = first - 1: position known, entry not held
+ *       |--------|---- epoch 3 ----|-- 5 --|      before = first - 1: its position is known, but it is not in the log
  */
 
 import { InvariantViolation } from "../../errors.ts";
@@ -16,20 +16,20 @@ interface Run {
 }
 
 export class GroupLog {
-  /** Position right before the first held entry; epoch null: unknown. */
+  /** Position just before the first entry. The epoch is null if it is unknown. */
   #beforeIndex: number;
   #beforeEpoch: number | null;
   #lastIndex: number;
   readonly #runs: Run[] = [];
 
-  /** An empty log behind a position. */
+  /** Creates an empty log that starts after the position `before`. */
   constructor(before: Position) {
     this.#beforeIndex = before.index;
     this.#beforeEpoch = before.epoch;
     this.#lastIndex = before.index;
   }
 
-  /** Index of the first entry held, or of the one to come. */
+  /** Index of the first entry, or of the next one if the log is empty. */
   get firstIndex(): number {
     return this.#beforeIndex + 1;
   }
@@ -38,12 +38,12 @@ export class GroupLog {
     return this.#lastIndex;
   }
 
-  /** Position of the last entry; its epoch is 0 where it is not known any more. */
+  /** Position of the last entry. Its epoch is 0 if it is unknown. */
   get last(): Position {
     return { index: this.#lastIndex, epoch: this.epochAt(this.#lastIndex) ?? 0 };
   }
 
-  /** Null where it is not known: outside the log, or before its first entry. */
+  /** Returns the epoch at `index`, or null if it is unknown or the index is outside `firstIndex - 1` to `lastIndex`. */
   epochAt(index: number): number | null {
     if (index === this.#beforeIndex) return this.#beforeEpoch;
     if (index < this.#beforeIndex || index > this.#lastIndex) return null;
@@ -77,7 +77,7 @@ export class GroupLog {
     while ((this.#runs.at(-1)?.from ?? 0) >= from) this.#runs.pop();
   }
 
-  /** Drops everything: the log goes on behind this position. */
+  /** Drops all entries and restarts the log after the position `before`. */
   reset(before: Position): void {
     this.#runs.length = 0;
     this.#beforeIndex = before.index;
@@ -85,7 +85,7 @@ export class GroupLog {
     this.#lastIndex = before.index;
   }
 
-  /** Forgets entries up to this index, which must be held. */
+  /** Drops the entries up to and including `upTo`, which must not be past the last entry. */
   forget(upTo: number): void {
     if (upTo <= this.#beforeIndex) return;
     const epoch = this.epochAt(upTo);

@@ -10,7 +10,7 @@ import type { Wal } from "./wal.ts";
 
 const EMPTY = new Uint8Array(0);
 
-/** One group's part of the log: checks that writes fit what is there, and turns them into records. */
+/** One group's view of the shared log. Validates each write against the group's entries and converts it to records. */
 export class LogGroup implements GroupStorage {
   readonly #id: GroupId;
   readonly #wal: Wal;
@@ -19,7 +19,7 @@ export class LogGroup implements GroupStorage {
   #recovered: Recovered | null;
   #state: Uint8Array | null;
   #untrusted: boolean;
-  /** The disk does not know yet that the group is untrusted. */
+  /** True while the group is untrusted and no record says so yet. */
   #needsUntrustedRecord: boolean;
   #lastWrite: number | null = null;
 
@@ -106,7 +106,7 @@ export class LogGroup implements GroupStorage {
     if (upTo > covered)
       throw new InvariantViolation(`entries up to ${upTo} cannot be released: the newest snapshot is at ${covered}`);
     if (upTo <= this.#log.lastIndex) this.#log.forget(upTo);
-    // The head of a segment must know the log's end before the records that lead to it may go.
+    // Wait for pending writes, so that the checkpoint in a new segment reflects them before older segments are deleted.
     await this.#wal.barrier();
     await this.#wal.release(this.#id, upTo);
   }

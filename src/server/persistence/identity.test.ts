@@ -6,13 +6,13 @@ import { checksum } from "./checksum.ts";
 import { decodeIdentity, encodeIdentity, identityName, readIdentityFile } from "./identity.ts";
 import { entry, Machine, testIdentity, writeOf } from "./testing/machine.ts";
 
-/** A disk that answers everything with one error. */
+/** Returns a disk on which every operation fails with the given error code. */
 function failingDisk(code: string): Disk {
   const refuse = () => Promise.reject(Object.assign(new Error(code), { code }));
   return new Proxy({}, { get: () => refuse }) as Disk;
 }
 
-test("an identity is one line that people can read, and is noticed when it was changed", () => {
+test("the identity is encoded as one line of JSON, and modifications are detected", () => {
   const identity = { clusterId: 2n ** 64n - 1n, memberId: 1n, engine: "raft" };
   const bytes = encodeIdentity(identity);
   assert.match(
@@ -24,7 +24,7 @@ test("an identity is one line that people can read, and is noticed when it was c
   for (const text of changes) assert.equal(decodeIdentity(Buffer.from(text)), null, text);
 });
 
-test("a directory that cannot be one is named as it was given, not by a file in it", async () => {
+test("the error for an unusable data directory names the directory, not a file in it", async () => {
   assert.equal(await readIdentityFile(failingDisk("ENOENT"), "/data"), "missing");
   const cases = { ENOTDIR: "it is a file, or one of its parents is", EACCES: "this user has no read permission" };
   for (const [code, detail] of Object.entries(cases)) {
@@ -34,7 +34,7 @@ test("a directory that cannot be one is named as it was given, not by a file in 
   await assert.rejects(readIdentityFile(failingDisk("EIO"), "/data"), { message: "EIO" });
 });
 
-test("a directory of another version is not taken for a damaged one", async () => {
+test("another format version is reported as such, not as damage", async () => {
   const machine = new Machine(1);
   const { disk } = machine.boot();
   const body = { format: 2, cluster: "c1", shards: 3 };
@@ -50,7 +50,7 @@ test("a directory of another version is not taken for a damaged one", async () =
   assert.equal(await readIdentityFile(disk, "."), "damaged");
 });
 
-test("a directory of somebody else is refused by name, and left alone", async () => {
+test("a directory that belongs to another member, is in use or holds unrelated files is refused", async () => {
   const machine = new Machine(16);
   const first = await machine.open();
   await first.storage.close();
@@ -85,7 +85,7 @@ test("a directory of somebody else is refused by name, and left alone", async ()
   await assert.rejects(empty.open({ identity: null }), { code: "DATA_DIR", message: /contains no member data/ });
 });
 
-test("the identity survives in a second copy; without both the data is refused, not taken over", async () => {
+test("a lost identity file is restored from its second copy; if both are lost, the directory is refused", async () => {
   const machine = new Machine(19);
   const first = await machine.open();
   first.storage.group(0).write(writeOf(1, { entries: [entry(1, 1), entry(2, 1), entry(3, 1)] }));

@@ -1,6 +1,7 @@
 /**
- * Whose a data directory is: the file `identity`, one line of JSON with a checksum, readable for people. Written once,
- * when the directory is made; the last step of making it, so that a directory without it was never used.
+ * The file `identity` records which member owns a data directory, as one human-readable line of JSON with a checksum.
+ * It is written as the last step of creating the directory, so a directory whose creation was interrupted does not have
+ * it.
  */
 import type { Disk } from "../../environment.ts";
 import { checksum } from "./checksum.ts";
@@ -18,7 +19,7 @@ export function encodeIdentity(identity: StorageIdentity): Buffer {
   return Buffer.from(`${JSON.stringify({ ...body, checksum: checksumOf(body) })}\n`);
 }
 
-/** Null if the text is damaged or of a format that is not known here. */
+/** Returns null if the content is damaged or has an unknown format. */
 export function decodeIdentity(bytes: Uint8Array): StorageIdentity | null {
   const { clusterId, memberId, engine } = parse(bytes);
   if (!isId(clusterId) || !isId(memberId) || typeof engine !== "string") return null;
@@ -27,8 +28,9 @@ export function decodeIdentity(bytes: Uint8Array): StorageIdentity | null {
 }
 
 /**
- * The format of an intact file that only another version can read; null: this one can, or it is damaged. Every format has
- * its number, and ends with a checksum of what is before it. It stands for all files of the directory.
+ * Returns the format number of an intact file that this version cannot read, or null if the file is readable or
+ * damaged. Every format has a `format` field and ends with a checksum of the other fields. The number applies to all
+ * files in the directory.
  */
 function unsupportedFormat(bytes: Uint8Array): number | null {
   const { checksum: sum, ...body } = parse(bytes);
@@ -78,8 +80,8 @@ export function describeIdentity(identity: StorageIdentity): string {
 }
 
 /**
- * `missing`: there is no such file.
- * @throws QuorateError with code `DATA_DIR` if the directory cannot be read, or only by another version
+ * Reads the identity file. Returns "missing" if it does not exist, and "damaged" if it fails verification.
+ * @throws QuorateError with code `DATA_DIR` if the directory cannot be read or has another version's format
  */
 export async function readIdentityFile(
   disk: Disk,
@@ -103,7 +105,7 @@ export async function readIdentityFile(
   );
 }
 
-/** Publishes the identity: whole or not at all. */
+/** Writes the identity file atomically. */
 export async function writeIdentityFile(disk: Disk, directory: string, identity: StorageIdentity): Promise<void> {
   const file = await disk.open(`${directory}/${newIdentityName}`, "write");
   try {

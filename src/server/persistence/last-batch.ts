@@ -2,8 +2,8 @@ import { scanBatches } from "./scan.ts";
 import { decodeSegmentHeader, segmentHeaderBytes, segmentSeed } from "./segment.ts";
 
 /**
- * Where the last whole batch of a segment begins: damage from there on looks like a write that was cut short, all before
- * it is vouched for. 0 if the segment's header is damaged.
+ * Returns the offset of the last complete batch in a segment, or 0 if the segment header is damaged. Damage from that
+ * offset on looks like a torn write, whereas earlier damage is revealed by the batches that follow it.
  */
 export function lastBatchOffset(segment: Uint8Array): number {
   const bytes = Buffer.from(segment.buffer, segment.byteOffset, segment.length);

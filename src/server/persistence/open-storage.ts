@@ -1,4 +1,4 @@
-/** Opening a data directory: whose it is, what it holds, and what may be believed of it. */
+/** Opens a data directory: checks its identity, then recovers its snapshots and log. */
 import type { Clock, Disk, GroupId, Logger, Random } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
 import { asError, corrupt, isBusy, isDenied, repairAdvice, wrongDirectory } from "./errors.ts";
@@ -22,7 +22,7 @@ import type { GroupStorage, Storage, StorageEvents, StorageIdentity } from "./st
 import { maxEngineNameBytes, readTail, type Tail, TailFile, tailName } from "./tail.ts";
 import { Wal } from "./wal.ts";
 
-/** Bytes of a segment, unless said otherwise. */
+/** Default size of a log segment. */
 export const defaultSegmentBytes: number = 64 * 1024 * 1024;
 const minSegmentBytes = 4096;
 const maxSegmentBytes = 256 * 1024 * 1024;
@@ -31,7 +31,7 @@ export const logName = "log";
 export const snapshotsName = "snapshots";
 /** Where `snapshot restore` and `repair` write before they move their files into place. */
 export const stagingName = "quorate-restore.tmp";
-/** What a directory may hold before it is anybody's: left by a start that was cut short. */
+/** Entries that an interrupted initialization may leave in a directory that has no identity yet. */
 const unfinishedNames: readonly string[] = [newIdentityName, tailName, logName, snapshotsName];
 
 /** Entries that a data directory may have and still count as empty. `fixtures` holds the certificates of --auto-tls. */
@@ -40,9 +40,15 @@ export function isIgnoredName(name: string): boolean {
 }
 
 export interface StorageOptions {
-  /** Who this member is: the directory is made for it, or must be its own. Null: the directory must exist and says. */
+  /**
+   * This member's identity. A new directory is initialized with it, and an existing one must match it. If null, the
+   * directory must already be initialized, and its stored identity is used.
+   */
   readonly identity: StorageIdentity | null;
-  /** Other members may have what is lost here. False for the only member of a cluster: it refuses to start then. */
+  /**
+   * Whether other members can restore lost data. If false, as in a single-member cluster, opening fails when data was
+   * lost.
+   */
   readonly repairable: boolean;
   readonly events: StorageEvents;
   /** Initializes a directory that holds unrelated files, with a warning. */
@@ -60,9 +66,10 @@ export interface StorageEnvironment {
 }
 
 /**
- * Opens the data directory, making it if it is missing or empty.
- * @throws QuorateError with code `DATA_DIR` (not this member's, in use, not usable) or `DATA_CORRUPT` (lost what nothing
- * can restore; nothing was changed). DiskError where the disk fails otherwise.
+ * Opens the data directory, and initializes it if it is missing or empty.
+ * @throws QuorateError with code `DATA_DIR` if the directory belongs to another member, is in use or is unusable
+ * @throws QuorateError with code `DATA_CORRUPT` if data was lost and cannot be repaired; the data is left unchanged
+ * @throws DiskError on any other disk failure
  */
 export async function openStorage(
   environment: StorageEnvironment,
@@ -97,7 +104,7 @@ async function open(
   const identity = await loadOrCreateIdentity(environment, directory, options, initialTail);
   const storedTail = await readTail(disk, directory);
 
-  // They are there, unless somebody tidied up too much: what was in them counts as lost then, like any other file.
+  // Recreate the subdirectories if they were deleted. Recovery treats their contents like any other lost file.
   for (const name of [logName, snapshotsName]) await disk.makeDirectory(`${directory}/${name}`);
   const walRef: { wal: Wal | null } = { wal: null };
   const snapshots = new Snapshots({
@@ -255,7 +262,10 @@ function parentOf(directory: string): string {
   return at < 0 ? "." : at === 0 ? "/" : path.slice(0, at);
 }
 
-/** Says whose directory it is; makes it the wanted one's if it is nobody's. */
+/**
+ * Returns the directory's identity after checking it against the expected one. Restores it from the second copy if
+ * necessary, and initializes an unused directory.
+ */
 async function loadOrCreateIdentity(
   environment: StorageEnvironment,
   directory: string,
@@ -306,7 +316,10 @@ function checkIdentity(directory: string, expected: StorageIdentity | null, stor
   );
 }
 
-/** The first entry that an interrupted `create` cannot have left: it makes two empty directories, then its files. */
+/**
+ * Returns the first entry that an interrupted `create` cannot have left. `create` makes two empty directories before
+ * any file.
+ */
 async function findUnexpectedEntry(
   disk: Disk,
   directory: string,
@@ -322,7 +335,7 @@ async function findUnexpectedEntry(
   return folders.length === 2 ? undefined : names.find((name) => !folders.includes(name));
 }
 
-/** Whether there is a log or a snapshot in it. */
+/** Returns true if the directory contains a log segment or a snapshot. */
 async function isUsed(disk: Disk, directory: string): Promise<boolean> {
   const names = await disk.list(directory);
   const inside = async (name: string): Promise<string[]> =>
@@ -332,18 +345,20 @@ async function isUsed(disk: Disk, directory: string): Promise<boolean> {
   return log.some((name) => sequenceOf(name) !== null) || snapshots.some((name) => name.endsWith(".snap"));
 }
 
-/** The identity comes last: a directory that has it is complete. */
+/**
+ * Initializes a data directory. The identity file is written last, so its presence means that initialization completed.
+ */
 async function create(disk: Disk, directory: string, identity: StorageIdentity): Promise<void> {
   const nameBytes = Buffer.byteLength(identity.engine);
   if (!(nameBytes > 0 && nameBytes <= maxEngineNameBytes))
     throw new InvariantViolation(`invalid engine name "${identity.engine}": it must have 1 to 32 bytes`);
   await disk.makeDirectory(`${directory}/${logName}`);
   await disk.makeDirectory(`${directory}/${snapshotsName}`);
-  // `foreignName` relies on this order, also after a crash.
+  // `findUnexpectedEntry` relies on this order, even after a crash.
   await disk.syncDirectory(directory);
   const tail = await TailFile.open(disk, directory, identity, null);
   try {
-    // Both slots, so that later writings never make the file grow.
+    // Write both slots, so that later writes never grow the file.
     for (let slot = 0; slot < 2; slot++) await tail.write({ segment: 0, batch: 0, chain: 0 });
   } finally {
     await tail.close();

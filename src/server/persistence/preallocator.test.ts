@@ -13,7 +13,7 @@ async function setUp(usage: () => number = () => 1): Promise<{ spare: Preallocat
   return { machine, spare: new Preallocator(disk, clock, "log", usage, { full() {}, failed }) };
 }
 
-test("a large spare is made in steps with pauses, so that the log's own syncs get through", async () => {
+test("a large spare is preallocated in steps with pauses", async () => {
   const { spare: preallocator, machine } = await setUp();
   preallocator.prepare(MIB);
   await machine.settle();
@@ -26,12 +26,12 @@ test("a large spare is made in steps with pauses, so that the log's own syncs ge
   await preallocator.close();
 });
 
-test("it is made slowly while the segment before it is hardly used, and quickly when that fills", async () => {
+test("preallocation is slow while the active segment is nearly empty, and speeds up as it fills", async () => {
   let used = 0.1;
   const { spare: preallocator, machine } = await setUp(() => used);
   preallocator.prepare(4 * MIB);
   await machine.settle();
-  // It keeps ahead: a fifth of it for a tenth of the other. Then it rests.
+  // With a tenth of the active segment used, preallocation slows down after a fifth of the spare.
   for (let i = 0; i < 16; i++) await machine.advance(16);
   assert.equal(preallocator.isReady, false);
   used = 0.5;
@@ -41,7 +41,7 @@ test("it is made slowly while the segment before it is hardly used, and quickly 
   await preallocator.close();
 });
 
-test("a spare is finished although nobody writes: it is the reserve of a disk that others fill", async () => {
+test("preallocation completes even if the log is idle, so that disk space is reserved", async () => {
   const { spare: preallocator, machine } = await setUp(() => 0);
   preallocator.prepare(MIB);
   await machine.settle();
@@ -50,7 +50,7 @@ test("a spare is finished although nobody writes: it is the reserve of a disk th
   await preallocator.close();
 });
 
-test("closing waits for no pause, whether one is under way or would be next", async () => {
+test("close() does not wait for a current or upcoming pause", async () => {
   const during = await setUp();
   during.spare.prepare(MIB);
   await during.machine.settle();

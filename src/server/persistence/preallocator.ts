@@ -1,38 +1,45 @@
 /**
- * The next segment, made ahead of time: a file full of zeros, so that appending to it changes no metadata and its sync
- * is one write. It is also the reserve: when the disk is full, this much can still be written.
+ * Preallocates the next log segment (the spare) as a zero-filled file, so that appends change no metadata and a sync
+ * needs only one disk write. The spare also reserves space that can still be written when the disk is full.
  */
 import type { Clock, Disk, DiskFile, Scheduled } from "../../environment.ts";
 import { append } from "./append.ts";
 import { isFull } from "./errors.ts";
 
-/** Small steps, each synced, with pauses between: the log's own syncs neither wait behind much nor often. */
+/**
+ * The spare is zeroed in small synced steps with pauses, so that it delays the log's own syncs only briefly and rarely.
+ */
 const stepBytes = 256 * 1024;
-/** 16 MB a second at most. Without a spare the log grows its file: slower, but nobody waits. */
+/**
+ * Pause between steps, which limits the rate to 16 MB/s. If the spare is late, the log grows its current file, which is
+ * slower but does not block.
+ */
 const pauseMs = 16;
-/** While the spare is far ahead of its turn: a disk shared by several members has better things to do. */
+/**
+ * Longer pause, used while preallocation is ahead of schedule, to reduce the load on a disk shared by several members.
+ */
 const longPauseMs = 256;
-/** The spare is ready when this part of the segment before it is in use. */
+/** Preallocation aims to finish by the time this fraction of the active segment is used. */
 const readyAtUsage = 0.5;
 const zeros = new Uint8Array(stepBytes);
 export const retryMs = 1000;
 
 const spareName = "spare";
 const unfinishedName = "spare.new";
-/** A spare outside of these sizes is none of ours. */
+/** An existing spare file outside this size range is invalid and is deleted. */
 const minSpareBytes = 4096;
 const maxSpareBytes = 256 * 1024 * 1024;
 
 export interface PreallocatorEvents {
-  /** There is no room for a next segment; or there is again. */
+  /** Called with true if there is no space for the next segment, and with false when preallocation succeeds. */
   full(isFull: boolean): void;
   failed(error: unknown): void;
 }
 
-/** How much of the segment before the spare is in use, from 0 to 1. */
+/** Returns the fraction of the active segment that is used, from 0 to 1. */
 export type SegmentUsage = () => number;
 
-/** A finished spare. Its file is still called `path`. */
+/** A fully preallocated segment. Its file still has the temporary name `path`. */
 export interface PreallocatedSegment {
   readonly file: DiskFile;
   readonly path: string;
@@ -63,14 +70,13 @@ export class Preallocator {
     return this.#ready !== null;
   }
 
-  /** Bytes on disk of a finished spare. */
+  /** Size of the spare on disk, or 0 if none is ready. */
   get bytes(): number {
     return this.#ready?.bytes ?? 0;
   }
 
   /**
-   * Makes a spare of this size in the background, unless there is one, of whatever size. Goes on trying while the disk
-   * is full.
+   * Preallocates a spare of this size in the background, unless one of any size exists. Retries while the disk is full.
    */
   prepare(bytes: number): void {
     if (this.#closed || this.#ready !== null || this.#working !== null || this.#retry !== null) return;
@@ -93,14 +99,14 @@ export class Preallocator {
       });
   }
 
-  /** Hands over the spare, if it is ready. */
+  /** Transfers the spare to the caller. Returns null if none is ready. */
   take(): PreallocatedSegment | null {
     const spare = this.#ready;
     this.#ready = null;
     return spare;
   }
 
-  /** Takes back a spare that could not be used. */
+  /** Accepts the return of a spare that the caller could not use. */
   giveBack(spare: PreallocatedSegment): void {
     this.#ready = spare;
   }
@@ -151,7 +157,10 @@ export class Preallocator {
     });
   }
 
-  /** A spare of an earlier life. Its content does not matter: old bytes never pass under a new header. */
+  /**
+   * Opens the spare left by a previous run, if any. Its content is irrelevant, because old records fail verification
+   * under a new segment header.
+   */
   async #openExisting(path: string): Promise<PreallocatedSegment | null> {
     const names = await this.#disk.list(this.#directory);
     if (!names.includes(spareName)) return null;
@@ -168,7 +177,10 @@ export function zeroPieces(bytes: number): Uint8Array[] {
   return Array.from({ length: Math.ceil(bytes / stepBytes) }, (_, step) => zeros.subarray(0, bytes - step * stepBytes));
 }
 
-/** `pause` is told how many bytes are done. @throws DiskError, also with code ECANCELED when `stopped` says so. */
+/**
+ * Zero-fills the file in steps, calling `pause` between them with the number of bytes written.
+ * @throws DiskError, or an error with code ECANCELED if `stopped` returns true
+ */
 async function fillWithZeros(
   file: DiskFile,
   bytes: number,

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { readDirectory } from "./read-directory.ts";
 import { entry, Machine, membership, takeSnapshot, writeOf } from "./testing/machine.ts";
 
-/** A member that took a snapshot, wrote on and was killed. */
+/** Returns a machine whose member took a snapshot, wrote more entries and was killed. */
 async function killedMember(): Promise<Machine> {
   const machine = new Machine(1);
   const { storage } = await machine.open();
@@ -26,14 +26,14 @@ async function read(machine: Machine): Promise<{ indexes: number[]; snapshot: nu
   return { indexes: entries.map(({ index }) => index), snapshot: snapshot?.index, findings: findings.length };
 }
 
-test("all that a dead member had is read, and nothing is changed", async () => {
+test("reads the snapshot and entries of a killed member without modifying any file", async () => {
   const machine = await killedMember();
   const before = content(machine);
   assert.deepEqual(await read(machine), { indexes: [3, 4, 5, 6], snapshot: 2, findings: 0 });
   assert.deepEqual(content(machine), before);
 });
 
-test("of a damaged log it reads what is in front of the damage, and says so", async () => {
+test("reads a damaged log up to the damage, and reports the damage", async () => {
   const machine = await killedMember();
   const [log = ""] = machine.disk.files.filter((path) => path.endsWith(".log"));
   machine.alter(log, (bytes) => bytes.fill(0xff, bytes.indexOf("entry 5 of 1"), bytes.indexOf("entry 5 of 1") + 5));
@@ -42,7 +42,7 @@ test("of a damaged log it reads what is in front of the damage, and says so", as
   assert.deepEqual(content(machine), before);
 });
 
-test("a directory that is in use, or nobody's, is refused", async () => {
+test("refuses a directory that is in use or has no member data", async () => {
   const machine = new Machine(1);
   await assert.rejects(readDirectory(machine.boot(), "data", 0), { code: "DATA_DIR", message: /no member data/ });
   await machine.open();

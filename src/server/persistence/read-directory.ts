@@ -1,6 +1,6 @@
 /**
- * Reads what a data directory holds without changing anything in it: for members that will not run again. What is damaged
- * is left out, and said; what nobody may have been told is durable is given out, too.
+ * Reads the data directory of a member that will not run again, without modifying it. Damaged data is omitted and
+ * reported in the findings. The result may include writes that were never acknowledged as durable.
  */
 import type { Disk, GroupId } from "../../environment.ts";
 import { asError, isBusy, wrongDirectory } from "./errors.ts";
@@ -14,13 +14,16 @@ import { readTail } from "./tail.ts";
 export interface DirectoryContent {
   readonly identity: StorageIdentity;
   readonly recovered: Recovered;
-  /** The snapshot that `recovered` names. */
+  /** Opens the snapshot that `recovered.snapshot` describes. */
   openSnapshot(): Promise<SnapshotReader | null>;
-  /** Lets go of the directory. */
+  /** Releases the directory lock. */
   close(): Promise<void>;
 }
 
-/** @throws QuorateError with code `DATA_DIR`: in use, or no member's. DiskError where the disk fails otherwise. */
+/**
+ * @throws QuorateError with code `DATA_DIR` if the directory is in use or contains no member data
+ * @throws DiskError on any other disk failure
+ */
 export async function readDirectory(
   { disk, random, logger }: Pick<StorageEnvironment, "disk" | "random" | "logger">,
   directory: string,
@@ -61,7 +64,10 @@ export async function readDirectory(
   }
 }
 
-/** From the identity file or its second copy. @throws QuorateError DATA_DIR if neither is readable */
+/**
+ * Reads the identity from the identity file or, failing that, from its second copy.
+ * @throws QuorateError DATA_DIR if neither is readable
+ */
 export async function readStoredIdentity(disk: Disk, directory: string): Promise<StorageIdentity> {
   const stored = await readIdentityFile(disk, directory);
   if (stored !== "missing" && stored !== "damaged") return stored;

@@ -1,11 +1,11 @@
 /**
- * A record of the log: a header of fixed size, data, and zeros up to the next multiple of eight.
+ * A log record consists of a fixed-size header, the data, and zero padding to a multiple of eight bytes.
  *
  *     0    4    8    12   13   14     16    20    24        32        40
  *     | hc | dc | len|type|kind|batch | grp | 0   | index   | epoch   | data ... | zeros
  *
- * `hc` covers bytes 4 to 39, `dc` the data; both start from a seed made of segment and offset. The header has a checksum
- * of its own so that a length is never believed before it is proven, and damaged data does not hide what follows.
+ * The checksum `hc` covers bytes 4 to 39, and `dc` the data. Both are seeded from the segment and offset. With a separate
+ * header checksum, the length is verified before it is used, and records after damaged data can still be found.
  */
 import { InvariantViolation } from "../../errors.ts";
 import { cachedCrc32 } from "../../shared/wire/crc-cache.ts";
@@ -13,28 +13,31 @@ import { checksum, mix } from "./checksum.ts";
 
 /** The numbers are part of the disk format. */
 export const RecordType = {
-  /** An entry of a group's log; `kind` is the entry's. */
+  /** An entry of a group's log. `kind` is the entry's kind. */
   entry: 1,
   /** A group's engine state, in `data`. */
   state: 2,
   /** Drop the group's entries from `index` on. */
   truncate: 3,
-  /** The group's log starts behind the snapshot at (`epoch`, `index`); `kind` says what of it stays: `ResetKind`. */
+  /** The group's log restarts after the snapshot at (`epoch`, `index`). `kind` is a `ResetKind`. */
   snapshot: 4,
-  /** At the head of a segment: position of a group's last entry, engine state in `data`, `kind` is `CheckpointFlag`s. */
+  /**
+   * Written at the start of each segment. Holds the position of a group's last entry, its engine state in `data`, and
+   * `CheckpointFlag` bits in `kind`.
+   */
   checkpoint: 5,
-  /** `kind` 1: the group may have lost what it acknowledged; 0: a leader has made good what was lost. */
+  /** With `kind` 1, the group may have lost acknowledged data. With `kind` 0, a leader has repaired the loss. */
   trust: 6,
-  /** Closes a batch; `index` is the batch's number, data as in `batch.ts`. */
+  /** Ends a batch. `index` is the batch number, and `batch.ts` describes the data. */
   commit: 7,
 } as const;
 export type RecordType = (typeof RecordType)[keyof typeof RecordType];
 
-/** What a snapshot record does to the entries of its group. */
+/** The effect of a snapshot record on its group's entries. */
 export const ResetKind = {
-  /** The log holds the snapshot's position: entries behind it stay. */
+  /** The log contains the snapshot's position, so the entries after it are kept. */
   keep: 0,
-  /** All entries go. */
+  /** All entries are dropped. */
   drop: 1,
 } as const;
 
@@ -45,10 +48,10 @@ export const CheckpointFlag = {
 
 export const recordHeaderBytes = 40;
 
-/** The most data bytes in one record. */
+/** Maximum size of a record's data. */
 export const maxRecordBytes: number = 64 * 1024 * 1024;
 
-/** Positions and batch numbers stay below this, so that they are exact as numbers. */
+/** Exclusive upper bound for indexes, epochs and batch numbers, so that they are exact as JavaScript numbers. */
 const numberLimit = 2 ** 53;
 
 export interface LogRecord {
@@ -60,9 +63,9 @@ export interface LogRecord {
   readonly data: Uint8Array;
 }
 
-/** A record as found: where, and in which batch. */
+/** A record decoded from a segment, with its location and checksums. */
 export interface DecodedRecord extends LogRecord {
-  /** Offset of the first byte behind it. */
+  /** Offset of the first byte after the record. */
   readonly end: number;
   /** Lower 16 bits of the batch's number. */
   readonly batch: number;
@@ -70,22 +73,24 @@ export interface DecodedRecord extends LogRecord {
   readonly dataChecksum: number;
 }
 
-/** Bytes a record with this much data takes. */
+/** Returns the size on disk of a record with `dataBytes` of data. */
 export function recordBytes(dataBytes: number): number {
   return recordHeaderBytes + aligned(dataBytes);
 }
 
-/** The next multiple of eight. */
+/** Rounds up to a multiple of eight. */
 export function aligned(bytes: number): number {
   return Math.ceil(bytes / 8) * 8;
 }
 
-/** What the checksums of a record at this offset of a segment start from. */
+/** Returns the checksum seed for a record at `offset` in a segment. */
 export function seedAtOffset(segmentSeed: number, offset: number): number {
   return mix(segmentSeed, offset / 8);
 }
 
-/** Writes the header of a record that will stand at `offset`; returns both checksums folded into `digest`. */
+/**
+ * Encodes a record's header into `into` at offset `at`. Returns `digest` with the header and data checksums mixed in.
+ */
 export function encodeHeader(
   into: Buffer,
   at: number,
@@ -112,7 +117,10 @@ export function encodeHeader(
   return mix(mix(digest, headerChecksum), dataChecksum);
 }
 
-/** What a place in a segment may hold. `data damaged`: the header is good and says how far the record reaches. */
+/**
+ * The result of decoding at one offset. "data damaged" means that only the header is valid, so the record's end is
+ * known.
+ */
 export type DecodeResult =
   | { readonly type: "record"; readonly record: DecodedRecord }
   | { readonly type: "data damaged"; readonly record: Omit<DecodedRecord, "data"> }
@@ -120,7 +128,7 @@ export type DecodeResult =
 
 const noRecord: DecodeResult = { type: "nothing" };
 
-/** Reads the record at `at`, if there is one whose place this is. Data is a view into `from`. */
+/** Decodes the record at offset `at`, if a record was written for that offset. The data is a view of `from`. */
 export function decodeRecord(from: Buffer, at: number, limit: number, segmentSeed: number): DecodeResult {
   if (!looksLikeHeader(from, at, limit)) return noRecord;
   const seed = seedAtOffset(segmentSeed, at);
@@ -147,7 +155,7 @@ export function decodeRecord(from: Buffer, at: number, limit: number, segmentSee
   };
 }
 
-/** A cheap look that sorts out zeros and most else, before the checksum is worked out. */
+/** A cheap check that rules out zeros and most other non-headers before the checksum is computed. */
 export function looksLikeHeader(from: Buffer, at: number, limit: number): boolean {
   if (at + recordHeaderBytes > limit) return false;
   const type = from[at + 12] ?? 0;
@@ -155,7 +163,7 @@ export function looksLikeHeader(from: Buffer, at: number, limit: number): boolea
   return from.readUInt32LE(at + 20) === 0 && from.readUInt32LE(at + 8) <= maxRecordBytes;
 }
 
-/** Writes a whole number below 2^53 as 64 bits. */
+/** Writes a non-negative integer below 2^53 as 64 bits. */
 export function writeNumber(into: Buffer, value: number, at: number): void {
   if (!(Number.isSafeInteger(value) && value >= 0))
     throw new InvariantViolation(`${value} is not a valid log position`);
@@ -163,7 +171,7 @@ export function writeNumber(into: Buffer, value: number, at: number): void {
   into.writeUInt32LE(Math.floor(value / 0x1_0000_0000), at + 4);
 }
 
-/** Null for what is not below 2^53. */
+/** Reads a 64-bit integer. Returns null if it is 2^53 or more. */
 export function readNumber(from: Buffer, at: number): number | null {
   const value = from.readUInt32LE(at + 4) * 0x1_0000_0000 + from.readUInt32LE(at);
   return value < numberLimit ? value : null;

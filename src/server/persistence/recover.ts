@@ -1,4 +1,4 @@
-/** Finding the log's segments, reading them back, and deciding what each group may believe of it. */
+/** Log recovery: finds the segments, replays them, and decides whether each group's data can be trusted. */
 
 import type { Disk, GroupId } from "../../environment.ts";
 import type { Entry, Position, SnapshotMeta } from "../consensus/engine.ts";
@@ -19,13 +19,13 @@ export interface RecoveredGroup {
   readonly snapshot: SnapshotMeta | null;
   readonly untrusted: boolean;
   readonly findings: readonly string[];
-  /** The log on disk does not say so yet: it must be told to start anew at `log.last`. */
+  /** True if recovery restarted the log after `log.last`, and this must still be recorded on disk. */
   readonly needsReset: boolean;
 }
 
 export interface RecoveredLog {
   readonly groups: ReadonlyMap<GroupId, RecoveredGroup>;
-  /** For a group of which nothing was found. */
+  /** The result for any group that has no data on disk. */
   readonly emptyGroup: RecoveredGroup;
   /** The segments that hold the log, oldest first. */
   readonly segments: readonly ReplayedSegment[];
@@ -33,9 +33,9 @@ export interface RecoveredLog {
   readonly orphans: readonly string[];
   /** Segments outside the log that are damaged, or follow or precede damage. They may hold acknowledged entries. */
   readonly unusable: readonly string[];
-  /** What follows the last valid batch in the last of `segments`. */
+  /** The state of the bytes after the last valid batch in the last of `segments`. */
   readonly rest: LogEnd;
-  /** What the next segment goes on from. */
+  /** The segment number, batch number and chain hash that the next segment continues from. */
   readonly sequence: number;
   readonly batch: number;
   readonly chain: number;
@@ -43,16 +43,19 @@ export interface RecoveredLog {
 
 export interface RecoverOptions {
   readonly disk: Disk;
-  /** Where the segments are. */
+  /** The directory that contains the segments. */
   readonly directory: string;
-  /** Segments of anybody else count as damaged. */
+  /** Segments with a different cluster or member ID are treated as damaged. */
   readonly identity: StorageIdentity;
   readonly hint: TailHint | null;
   readonly snapshots: ReadonlyMap<GroupId, SnapshotMeta>;
   readonly repairable: boolean;
 }
 
-/** Changes nothing on the disk. @throws QuorateError with code `DATA_CORRUPT` where the decision is to refuse. */
+/**
+ * Recovers the log without modifying the disk.
+ * @throws QuorateError with code `DATA_CORRUPT` if data was lost and no peer can repair it
+ */
 export async function recoverLog(options: RecoverOptions): Promise<RecoveredLog> {
   const { disk, directory, hint, snapshots } = options;
   const files = await findSegments(disk, directory, options.identity);
@@ -104,13 +107,13 @@ export async function recoverLog(options: RecoverOptions): Promise<RecoveredLog>
     unusable: isIntact ? [] : unused,
     rest: lost ? "damaged" : result.end,
     sequence: files.at(-1)?.sequence ?? 0,
-    // Numbers of batches that are lost are not used again, so that an old hint never vouches for new batches.
+    // Never reuse the numbers of lost batches, or an old tail hint could be taken to refer to a new batch.
     batch: Math.max(result.batch, hint?.batch ?? 0),
     chain: result.chain,
   };
 }
 
-/** Sorted by sequence. */
+/** Returns the segment files in the directory, sorted by sequence number. */
 async function findSegments(disk: Disk, directory: string, identity: StorageIdentity): Promise<SegmentFile[]> {
   const files: SegmentFile[] = [];
   for (const name of await disk.list(directory)) {
@@ -132,7 +135,10 @@ async function findSegments(disk: Disk, directory: string, identity: StorageIden
   return files.sort((one, other) => one.sequence - other.sequence);
 }
 
-/** From the newest segment back, each naming the one before it; behind a damaged header simply the next older file. */
+/**
+ * Follows the `previousSequence` links back from the newest segment, and returns the chain oldest first. If a header is
+ * damaged, continues with the next older file.
+ */
 function linkChain(files: readonly SegmentFile[]): SegmentFile[] {
   const chain: SegmentFile[] = [];
   let at = files.length - 1;
@@ -147,8 +153,8 @@ function linkChain(files: readonly SegmentFile[]): SegmentFile[] {
 }
 
 /**
- * The walk over all of the chain; or, where that meets damage, a walk from behind it, if snapshots cover everything that
- * the segments up to the damage held.
+ * Replays the whole chain. If that hits damage, replays from a later segment instead, provided that snapshots cover all
+ * entries in the skipped segments.
  */
 async function bestReplay(
   options: RecoverOptions,
@@ -179,8 +185,8 @@ interface JoinedLog {
 }
 
 /**
- * Puts a log behind a snapshot. A snapshot holds only what a quorum agreed on: where the log does not hold its position,
- * all of the log gives way, as when a snapshot from a leader is installed.
+ * Combines a replayed log with a snapshot. A snapshot contains only committed entries, so if the log does not contain
+ * its position, the whole log is discarded, as when a leader's snapshot is installed.
  */
 function joinWithSnapshot(found: GroupReplay | undefined, snapshot: SnapshotMeta | null): JoinedLog {
   const base: Position = snapshot ?? { index: 0, epoch: 0 };

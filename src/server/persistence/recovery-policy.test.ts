@@ -4,7 +4,7 @@ import { decide, type GroupEvidence, logEnd } from "./recovery-policy.ts";
 
 const both = [false, true];
 
-test("how a log ends: every case of the evidence", () => {
+test("logEnd classifies every combination of evidence", () => {
   const table = new Map<string, number>();
   for (const newest of both) {
     for (const header of both) {
@@ -12,7 +12,7 @@ test("how a log ends: every case of the evidence", () => {
         for (const later of both) {
           const end = logEnd({ newest, header, zeros, later });
           table.set(end, (table.get(end) ?? 0) + 1);
-          // Whatever vouches for more than is there makes it damage; only without a voucher is it a write cut short.
+          // Any evidence of more data than was found means damage. Without it, the tail is clean or torn.
           if (!newest || !header || later) assert.equal(end, "damaged");
           else assert.equal(end, zeros ? "clean" : "torn");
         }
@@ -22,7 +22,7 @@ test("how a log ends: every case of the evidence", () => {
   assert.deepEqual(Object.fromEntries(table), { damaged: 14, torn: 1, clean: 1 });
 });
 
-test("what a group may believe: every case of the evidence", () => {
+test("decide returns the expected verdict for every combination of evidence", () => {
   const counts = { trust: 0, distrust: 0, refuse: 0 };
   for (const end of ["clean", "torn", "damaged"] as const) {
     for (const hint of ["none", "reached", "beyond"] as const) {
@@ -42,6 +42,6 @@ test("what a group may believe: every case of the evidence", () => {
       }
     }
   }
-  // Trusted: an end that is clean or torn, a hint that is absent or reached, nothing else; peers or none.
+  // The trusted cases are a clean or torn end, with an absent or reached hint, with or without peers.
   assert.deepEqual(counts, { trust: 8, distrust: 32, refuse: 32 });
 });

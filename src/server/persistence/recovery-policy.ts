@@ -1,29 +1,32 @@
 /**
- * What to make of a log that was found after a crash: two total tables, without effects, so that a test can go through
- * every case. `docs/internals/storage.md` says them in words and proves them.
+ * Classifies a log after a crash. The two decision tables are pure, total functions, so tests can enumerate every case.
+ * `docs/internals/storage.md` describes and proves them.
  */
 
 /** How the log ends. */
 export type LogEnd =
-  /** With its last batch; nothing stands behind it. */
+  /** Nothing follows the last valid batch. */
   | "clean"
-  /** With remains of a batch that was being written: it was never durable, nobody was told that it was. */
+  /** The log ends with a partly written batch, which was never durable or acknowledged. */
   | "torn"
-  /** At a bad place with signs of later batches: something that was durable is lost. */
+  /** There is evidence of later batches after an invalid one, so durable data was lost. */
   | "damaged";
 
 export interface EndEvidence {
-  /** Whether this is the newest segment: every other is vouched for by the header of the one behind it. */
+  /** Whether this is the newest segment. The end of any other segment is recorded in its successor's header. */
   readonly newest: boolean;
-  /** The segment's header could be read. A named segment always had a durable one. */
+  /** Whether the segment header is valid. A header is always durable before its segment gets its final name. */
   readonly header: boolean;
-  /** Behind the last good batch there are only zeros. */
+  /** Whether only zeros follow the last valid batch. */
   readonly zeros: boolean;
-  /** Behind the last good batch there is a valid record of a later batch than the one that is missing. */
+  /** Whether the rest of the segment has a valid record from a batch after the missing one. */
   readonly later: boolean;
 }
 
-/** For a segment whose batches do not reach the place where the log goes on elsewhere. */
+/**
+ * Classifies the end of a segment that has no successor, or whose valid batches stop short of where its successor
+ * continues.
+ */
 export function logEnd(evidence: EndEvidence): LogEnd {
   if (!evidence.newest || !evidence.header || evidence.later) return "damaged";
   return evidence.zeros ? "clean" : "torn";
@@ -31,27 +34,30 @@ export function logEnd(evidence: EndEvidence): LogEnd {
 
 export interface GroupEvidence {
   readonly end: LogEnd;
-  /** What the tail hint, written now and then, says was durable: all there, or more than the log has now. */
+  /** "reached" if the log contains the batch that the tail hint reports as durable, and "beyond" if it does not. */
   readonly hint: "none" | "reached" | "beyond";
-  /** Entries follow on the newest good snapshot (or on nothing, from index 1): or some in between are missing. */
+  /**
+   * "whole" if the entries continue from the newest valid snapshot (or from index 1 without one), and "gap" if some are
+   * missing.
+   */
   readonly cover: "whole" | "gap";
-  /** An earlier start found a loss, and no leader has made it good since. */
+  /** Whether an earlier startup found data loss that no leader has repaired yet. */
   readonly markedUntrusted: boolean;
-  /** Peers may have what is lost here. */
+  /** Whether peers may be able to restore lost data. */
   readonly repairable: boolean;
 }
 
 export type Verdict =
-  /** All that was ever acknowledged is here. */
+  /** All acknowledged data is present. */
   | "trust"
-  /** Go on with what is proven, under `untrusted`. */
+  /** Start with the data that was verified, and mark the group as `untrusted`. */
   | "distrust"
-  /** Something acknowledged is lost and nobody can bring it back: stop. */
+  /** Acknowledged data was lost and no peer can restore it, so startup must fail. */
   | "refuse";
 
 export interface Decision {
   readonly verdict: Verdict;
-  /** Which facts led to it, for a person; also for a torn tail under `trust`. */
+  /** Human-readable reasons for the verdict. A torn tail is listed even if the verdict is "trust". */
   readonly reasons: readonly string[];
 }
 

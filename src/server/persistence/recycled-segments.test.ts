@@ -41,7 +41,7 @@ test("a busy log reuses released segments, and a clean stop leaves no old record
   assert.deepEqual([entries.length, findings], [10, []]);
 });
 
-test("a crash at any step of reuse loses no durable entry and revives no old one", async () => {
+test("a crash at any step of reuse loses no durable entry and recovers no stale one", async () => {
   for (let step = 1, crashed = true; crashed; step++) {
     const { machine, group, write, durable } = await coveredLog(step);
     const { onOperation } = machine.disk;
@@ -63,7 +63,7 @@ test("a crash at any step of reuse loses no durable entry and revives no old one
   }
 });
 
-test("a slow log keeps no segments", async () => {
+test("a slow log recycles no segments", async () => {
   const { machine, group } = await coveredLog(2, { pauseMs: BUSY_MS / 4 });
   await group.release(SNAPSHOT.index);
   assert.deepEqual(recycled(machine), []);
@@ -77,7 +77,7 @@ test("a busy log of small batches frees released segments at once", async () => 
   assert.ok(storage.bytes < before);
 });
 
-test("kept segments are deleted when the log becomes idle", async () => {
+test("recycled segments are deleted when the log becomes idle", async () => {
   const { machine, group } = await coveredLog(3);
   await group.release(SNAPSHOT.index);
   assert.notDeepEqual(recycled(machine), []);
@@ -85,7 +85,7 @@ test("kept segments are deleted when the log becomes idle", async () => {
   assert.deepEqual(recycled(machine), []);
 });
 
-test("kept segments make way for a snapshot on a full disk", async () => {
+test("recycled segments are deleted to free space for a snapshot on a full disk", async () => {
   const { machine, group, write } = await coveredLog(4);
   await group.release(SNAPSHOT.index);
   await write(1);
@@ -97,7 +97,7 @@ test("kept segments make way for a snapshot on a full disk", async () => {
   assert.deepEqual(recycled(machine), []);
 });
 
-test("a long log keeps at most 16 segments", async () => {
+test("at most 16 segments are kept for reuse", async () => {
   const { machine, group, write } = await coveredLog(5);
   await write(340);
   await takeSnapshot(group, { ...SNAPSHOT, index: 400 }, Buffer.from("state"));

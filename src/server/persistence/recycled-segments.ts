@@ -9,7 +9,7 @@ import { isFull } from "./errors.ts";
 import type { PreallocatedSegment } from "./preallocator.ts";
 
 const PREFIX = "recycled-";
-/** About the longest log between two snapshots. */
+/** Roughly the number of segments in the longest log between two snapshots. */
 const MAX_SEGMENTS = 16;
 
 /** The log is busy while it fills a segment every `busyMs` with batches that average at least `batchBytes`. */

@@ -1,4 +1,4 @@
-/** Reading the log back: one group's part of it, and a walk over a chain of segments. */
+/** Replays a chain of segments to rebuild each group's log. */
 
 import type { Disk, GroupId } from "../../environment.ts";
 import { unreachable } from "../../errors.ts";
@@ -13,23 +13,23 @@ import { type SegmentHeader, segmentHeaderBytes, segmentSeed } from "./segment.t
 import { createSlabs } from "./slab.ts";
 import { readWhole } from "./whole-file.ts";
 
-/** A larger file is not one of ours and is not read into memory. */
+/** A larger file cannot be a valid segment, and is not read into memory. */
 export const maxSegmentFileBytes: number = 1024 * 1024 * 1024;
 
 export interface SegmentFile {
   readonly sequence: number;
   readonly path: string;
   readonly size: number;
-  /** Null: damaged. */
+  /** Null if the header is damaged. */
   readonly header: SegmentHeader | null;
 }
 
-/** One group's log as its records say, entries behind the snapshot with their data. */
+/** One group's log, rebuilt from its records. Data is retained only for the entries after the snapshot. */
 export class GroupReplay {
   readonly log: GroupLog;
   readonly entries: Entry[] = [];
   state: Uint8Array | null = null;
-  /** A loss was found once and not made good. */
+  /** True if the records show a data loss that has not been repaired. */
   markedUntrusted = false;
   readonly #snapshotIndex: number;
   readonly #copyData: (data: Uint8Array) => Uint8Array;
@@ -40,7 +40,7 @@ export class GroupReplay {
     this.#copyData = copyData;
   }
 
-  /** Why the record cannot follow those applied so far, or null if it can. */
+  /** Returns the reason why the record cannot follow those applied so far, or null if it can. */
   validate({ type, index }: DecodedRecord): string | null {
     const last = this.log.lastIndex;
     if (type === RecordType.entry && index !== last + 1) return `entry ${index} does not follow entry ${last}`;
@@ -56,7 +56,7 @@ export class GroupReplay {
     switch (type) {
       case RecordType.entry:
         this.log.append({ index, epoch });
-        // The snapshot holds what this entry did.
+        // The snapshot already covers this entry.
         if (index <= this.#snapshotIndex) return;
         this.entries.push({ index, epoch, kind: kind as EntryKind, data: this.#copyData(data) });
         return;
@@ -91,40 +91,40 @@ export interface ReplayedSegment {
   readonly sequence: number;
   readonly path: string;
   readonly size: number;
-  /** Where the last batch that counts begins, and behind it. */
+  /** `lastBatch` and `end` are the start and end offsets of the last valid batch. */
   readonly lastBatch: number;
   readonly end: number;
-  /** The highest index of each group in it. */
+  /** The highest index of each group in this segment. */
   readonly highest: ReadonlyMap<GroupId, number>;
 }
 
 export interface Replay {
   readonly groups: ReadonlyMap<GroupId, GroupReplay>;
   readonly end: LogEnd;
-  /** Where the walk stopped, as a place in the chain. */
+  /** Index in the chain of the segment at which replay stopped. */
   readonly stoppedAt: number;
-  /** Those that hold the log, oldest first; the last one is where it ends. */
+  /** The segments that were replayed, oldest first. The log ends in the last one. */
   readonly segments: readonly ReplayedSegment[];
-  /** Number of the last batch, and the chain behind it; 0 and 0 for no batch. */
+  /** The number of the last batch and the chain hash after it. Both are 0 if there is no batch. */
   readonly batch: number;
   readonly chain: number;
-  /** The chain behind the batch that was asked for; null if it was not met. */
+  /** The chain hash after batch `hintBatch`, or null if that batch was not found. */
   readonly chainAtHint: number | null;
-  /** Where and what is damaged or torn, for people. */
+  /** Human-readable location of the damage or torn write; empty if there is none. */
   readonly where: string;
 }
 
 export interface ReplayOptions {
   readonly disk: Disk;
   readonly chain: readonly SegmentFile[];
-  /** The first segment of the chain to read. */
+  /** Index in the chain of the first segment to read. */
   readonly from: number;
   readonly snapshots: ReadonlyMap<GroupId, SnapshotMeta>;
-  /** Number of the batch whose chain is wanted. */
+  /** Number of the batch whose chain hash is returned as `chainAtHint`. */
   readonly hintBatch: number;
 }
 
-/** Walks the chain up to its end or the first damage. */
+/** Replays the chain up to its end or the first damage. */
 export async function replay(options: ReplayOptions): Promise<Replay> {
   const { disk, chain, snapshots, hintBatch } = options;
   const groups = new Map<GroupId, GroupReplay>();
@@ -162,7 +162,8 @@ export async function replay(options: ReplayOptions): Promise<Replay> {
       for (const record of records) {
         let group = groups.get(record.group);
         if (group === undefined) {
-          // A checkpoint brings the position of a log whose earlier segments are gone; any other log begins with it.
+          // If earlier segments were deleted, a checkpoint supplies the starting position. Otherwise the log starts at
+          // index 1.
           const before = record.type === RecordType.checkpoint ? record : { index: 0, epoch: 0 };
           group = new GroupReplay(before, snapshots.get(record.group)?.index ?? 0, copyData);
           groups.set(record.group, group);

@@ -4,7 +4,7 @@ import { entry, Machine, writeOf } from "./testing/machine.ts";
 
 const SEEDS = 60;
 
-/** What a start finds in the log of a group, as it hands it out: acknowledged from then on. */
+/** Opens the storage and returns the index of the last recovered entry, which counts as acknowledged from then on. */
 async function recoverLastIndex(machine: Machine): Promise<number> {
   const { storage } = await machine.open();
   const { recovered } = storage.group(0);
@@ -12,7 +12,7 @@ async function recoverLastIndex(machine: Machine): Promise<number> {
   return recovered.entries.at(-1)?.index ?? 0;
 }
 
-/** Writes entry 1, and entry 2 while the disk answers as told; the process dies before it hears that 2 is durable. */
+/** Writes entry 1, injects a fault and writes entry 2. Kills the process before entry 2 is reported as durable. */
 async function killDuringWrite(seed: number, injectFault: (machine: Machine) => void): Promise<Machine> {
   const machine = new Machine(seed);
   const { storage, durable } = await machine.open();
@@ -30,12 +30,12 @@ async function killDuringWrite(seed: number, injectFault: (machine: Machine) => 
   return machine;
 }
 
-// Scenario 51, and seed 1043 of the simulator: the second start said that entry 2 was durable, and the third had lost it.
+// Scenario 51, and simulator seed 1043: the second startup reported entry 2 as durable, and the third had lost it.
 for (const [description, injectFault] of [
   ["a sync that hung", (machine: Machine): void => void (machine.disk.hangs = (kind) => kind === "sync")],
   ["a sync that failed", (machine: Machine): void => void (machine.disk.fails = (kind) => kind === "sync")],
 ] as const) {
-  test(`what a start hands out stays, also what a killed process had written before ${description}`, async () => {
+  test(`recovered entries survive a power failure, even if a killed process wrote them before ${description}`, async () => {
     let unsyncedRecovered = 0;
     for (let seed = 1; seed <= SEEDS; seed++) {
       const machine = await killDuringWrite(seed, injectFault);

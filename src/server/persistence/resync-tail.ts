@@ -1,14 +1,15 @@
 /**
- * Makes durable what a start has read. A process that was killed leaves bytes in the page cache that it did not live to
- * sync; the next one reads them like all others, and would acknowledge what the next power failure takes away.
+ * Makes the recovered data durable at startup. A killed process can leave unsynced bytes in the page cache. The next
+ * process reads them like any others, and could acknowledge data that a power failure would then lose.
  *
- * One batch is written at a time, so only the last one can be in that state, and names that were not synced. It is
- * written again, not only synced: after a sync that failed its pages may count as clean without being on disk.
+ * Batches are written one at a time, so only the last batch and directory entries can be unsynced. The batch is
+ * rewritten rather than only synced, because a failed sync may leave its pages marked clean although they are not on
+ * disk.
  */
 import type { Disk } from "../../environment.ts";
 import type { ReplayedSegment } from "./replay.ts";
 
-/** @param directories whose names were read */
+/** @param directories the directories that recovery listed */
 export async function resyncTail(
   disk: Disk,
   directories: readonly string[],

@@ -1,7 +1,7 @@
 /**
- * Damage to what was durable: bits that rot, sectors that turn to zeros or to noise, files cut short or lost. What is
- * handed out as good is good and complete; otherwise the group is untrusted, or, where nobody could repair it, the store
- * refuses to open and changes nothing.
+ * Tests damage to durable data: flipped bits, zeroed or overwritten sectors, and truncated or lost files. Data that is
+ * recovered as trusted must be correct and complete. Otherwise the group must be untrusted or, if no peer could repair
+ * it, opening must fail without modifying any file.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,12 +15,12 @@ type Files = ReadonlyMap<string, Buffer>;
 
 interface Fixture {
   readonly files: Files;
-  /** Of each group, after each write. */
+  /** For each group, the expected state after each write. */
   readonly images: readonly (readonly LogImage[])[];
   readonly snapshots: readonly ({ index: number; epoch: number } | null)[];
 }
 
-/** A directory with a few segments and snapshots of two groups, closed cleanly after two lives. */
+/** Builds a directory with several segments and snapshots of two groups, over two runs that each close cleanly. */
 async function buildFixture(seed: number): Promise<Fixture> {
   const machine = new Machine(seed);
   const random = new SeededRandom(seed + 99);
@@ -80,7 +80,7 @@ function filesOf(machine: Machine): Map<string, string> {
 
 type Damage = (machine: Machine, random: SeededRandom) => string;
 
-/** A place in a file, more often near a change in its content than in the zeros that fill segments. */
+/** Picks a random file and offset, favouring non-zero bytes over the zeros that pad segments. */
 function randomLocation(machine: Machine, random: SeededRandom): { path: string; at: number } {
   const files = machine.disk.files.filter((path) => !path.endsWith("spare"));
   for (;;) {
@@ -141,7 +141,7 @@ async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: n
   const machine = machineWith(fixture.files, seed);
   const description = damage(machine, new SeededRandom(seed));
 
-  // Alone, a member must refuse, and leave everything as it is.
+  // Without peers, a member that lost data must refuse to start and leave its files unchanged.
   const damaged = filesOf(machine);
   const withoutPeers = await machine.open({ repairable: false }).catch((error: QuorateError) => error);
   const refused = withoutPeers instanceof Error;
@@ -154,7 +154,7 @@ async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: n
   try {
     running = await copy.open({ repairable: true });
   } catch (error) {
-    // Only where it is not even known whose directory this is.
+    // With peers, opening may fail only if the directory's identity is lost.
     assert.ok(refused, `${context()}: refused with peers, not without: ${(error as Error).message}`);
     assert.match((error as Error).message, /identity/, context());
     return "untrusted";
@@ -186,7 +186,7 @@ async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: n
         `${context()}: state ${state}`,
       );
     } else {
-      // Complete, also where a damaged snapshot made it go back to a log that was not released yet.
+      // The log must be complete, even if a damaged snapshot forced recovery to use unreleased segments.
       assert.equal(seen, describeEntries(entriesAfter(images.at(-1) ?? emptyImage, recovered.snapshot)), context());
       assert.equal(Buffer.from(recovered.state ?? "").toString(), images.at(-1)?.state ?? "", context());
     }
@@ -200,7 +200,7 @@ async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: n
   return untrusted ? "untrusted" : "whole";
 }
 
-/** A loss is remembered over further lives, until the engine says that it is made good. */
+/** Checks that the untrusted flag persists across restarts until `markTrusted` is called. */
 async function assertStaysUntrusted(
   machine: Machine,
   running: Awaited<ReturnType<Machine["open"]>>,
@@ -244,7 +244,7 @@ async function assertStaysUntrusted(
 }
 
 for (const [kind, damage] of Object.entries(damages)) {
-  test(`${kind}: what is handed out as good is good and complete, or the loss is told`, async () => {
+  test(`${kind}: recovered data is correct and complete, or the loss is reported`, async () => {
     const outcomes = { whole: 0, untrusted: 0 };
     for (let seed = 1; seed <= 6; seed++) {
       const fixture = await buildFixture(seed);

@@ -27,7 +27,7 @@ const header = {
 const seed = segmentSeed(header);
 const start = { segmentSeed: seed, offset: segmentHeaderBytes, batch: header.firstBatch, chain: header.previousChain };
 
-/** A segment with these batches and zeros behind them; also where each batch ends. */
+/** Encodes a segment with these batches followed by zeros. Also returns the end offset of each batch. */
 function segmentOf(batches: readonly (readonly LogRecord[])[], paddingBytes = 1000): { bytes: Buffer; ends: number[] } {
   const encoder = new BatchEncoder();
   const pieces: Buffer[] = [encodeSegmentHeader(header)];
@@ -58,7 +58,7 @@ function scan(bytes: Buffer): { batches: string[][]; end: number; batch: number 
   return { batches, end, batch };
 }
 
-/** A record in few words, so that a failing test can be read. */
+/** Formats a record compactly, to keep test failures readable. */
 function formatRecord({ type, kind, group, index, epoch, data }: LogRecord | DecodedRecord): string {
   const content = data.length > 100 ? `${data.length} bytes, crc ${crc32(data)}` : Buffer.from(data).toString("hex");
   return `${type} ${kind} ${group} ${index} ${epoch} ${content}`;
@@ -82,7 +82,7 @@ const anyRecord: fc.Arbitrary<LogRecord> = fc.record({
 });
 const anyBatches = fc.array(fc.array(anyRecord, { maxLength: 6 }), { maxLength: 6 });
 
-test("what was encoded is found again, batch by batch, and nothing behind it", () => {
+test("a scan returns exactly the encoded batches, followed by zeros", () => {
   fc.assert(
     fc.property(anyBatches, (batches) => {
       const { bytes, ends } = segmentOf(batches);
@@ -99,7 +99,7 @@ test("what was encoded is found again, batch by batch, and nothing behind it", (
   );
 });
 
-test("a changed byte hides its batch and all behind it; a later batch is seen as a sign", () => {
+test("a corrupt byte stops the scan at its batch, and any later batch is detected", () => {
   fc.assert(
     fc.property(
       fc.array(fc.array(anyRecord, { minLength: 1, maxLength: 3 }), { minLength: 2, maxLength: 5 }),
@@ -111,7 +111,7 @@ test("a changed byte hides its batch and all behind it; a later batch is seen as
         bytes[at] = (bytes[at] ?? 0) ^ change;
         const hit = ends.findIndex((end) => at < end);
         const found = scan(bytes);
-        // Zeros that fill up a record carry nothing and are not checked.
+        // A record's padding is not checksummed.
         if (found.batches.length === batches.length) assert.deepEqual(found.batches, formatBatches(batches));
         else {
           assert.deepEqual(found.batches, formatBatches(batches.slice(0, hit)));
@@ -124,13 +124,14 @@ test("a changed byte hides its batch and all behind it; a later batch is seen as
   );
 });
 
-test("records that are each good do not make a batch that was not written", () => {
+test("a batch assembled from valid records of different batches is rejected", () => {
   const record = (index: number): LogRecord => {
     return { type: RecordType.entry, kind: 1, group: 0, index, epoch: 1, data: Buffer.from("same length") };
   };
   const one = segmentOf([[record(1), record(2)]]);
   const other = segmentOf([[record(1), record(3)]]);
-  // The second record of one batch, at its own offset with its own checksums, in front of the commit of the other.
+  // Replace the second record with that of the other batch, which is valid at this offset but does not match the commit
+  // record.
   const second = segmentHeaderBytes + 56;
   other.bytes.copy(one.bytes, second, second, second + 56);
   const found = decodeRecord(one.bytes, second, one.bytes.length, seed);
@@ -138,7 +139,7 @@ test("records that are each good do not make a batch that was not written", () =
   assert.deepEqual(scan(one.bytes).batches, []);
 });
 
-test("a batch of another place, segment or chain is not taken", () => {
+test("a batch with the wrong offset, segment seed, chain hash or number is rejected", () => {
   const batches = [[], []] as LogRecord[][];
   const { bytes, ends } = segmentOf(batches);
   const [first = 0, second = 0] = ends;
@@ -160,7 +161,7 @@ test("a batch of another place, segment or chain is not taken", () => {
   }
 });
 
-test("damaged lengths lead nowhere: random bytes are read without harm", () => {
+test("random bytes yield no batches and do not throw", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 2000 }), (noise) => {
       const bytes = Buffer.concat([encodeSegmentHeader(header), noise]);
@@ -176,7 +177,7 @@ test("damaged lengths lead nowhere: random bytes are read without harm", () => {
   );
 });
 
-test("a batch number that passes 65536 is still known as the later one", () => {
+test("a later batch is detected when the 16-bit batch number wraps around", () => {
   const batches = Array.from({ length: 12 }, () => []) as LogRecord[][];
   const { bytes, ends } = segmentOf(batches);
   assert.ok(header.firstBatch + batches.length > 65_536);
@@ -189,7 +190,7 @@ test("a batch number that passes 65536 is still known as the later one", () => {
   });
 });
 
-test("segment headers and names", () => {
+test("segment headers and names round-trip, and invalid ones are rejected", () => {
   const bytes = encodeSegmentHeader(header);
   assert.equal(bytes.length, segmentHeaderBytes);
   assert.deepEqual(decodeSegmentHeader(bytes), header);
@@ -203,7 +204,7 @@ test("segment headers and names", () => {
   for (const name of ["spare", "12.log", "0000000000000012.log.old"]) assert.equal(sequenceOf(name), null);
 });
 
-test("commits and chains", () => {
+test("a short commit record is rejected, and the chain hash depends on its inputs and their order", () => {
   assert.equal(decodeCommit(Buffer.alloc(15)), null);
   assert.notEqual(nextChain(1, 2, 3), nextChain(1, 2, 4));
   assert.notEqual(nextChain(1, 2, 3), nextChain(1, 2, 3 + 2 ** 32));

@@ -1,4 +1,7 @@
-/** Reading a segment that may be damaged: the batches from its front, and signs of later ones behind a bad place. */
+/**
+ * Scans a segment that may be damaged: reads valid batches from the start, and looks for later batches after an invalid
+ * one.
+ */
 import { decodeCommit, nextChain } from "./batch.ts";
 import { mix } from "./checksum.ts";
 import { type DecodedRecord, decodeRecord, RecordType, recordHeaderBytes } from "./record.ts";
@@ -7,22 +10,22 @@ export interface ScanStart {
   readonly segmentSeed: number;
   /** Offset of the first batch. */
   readonly offset: number;
-  /** The number the first batch must have, and the chain it must go on from. */
+  /** The expected number of the first batch, and the chain hash before it. */
   readonly batch: number;
   readonly chain: number;
 }
 
 export interface ScanEnd {
-  /** Behind the last good batch. */
+  /** Offset of the first byte after the last valid batch. */
   readonly end: number;
-  /** Number of the last good batch; the one before `start.batch` if there was none. */
+  /** Number of the last valid batch, or `start.batch - 1` if there is none. */
   readonly batch: number;
   readonly chain: number;
 }
 
 /**
- * Hands out the batches from `start` on, each only when all of it has been proven, up to the first that is missing or
- * bad. Records are views into `bytes`.
+ * Calls `visit` with each fully verified batch from `start`, and stops at the first missing or invalid one. The
+ * records' data are views of `bytes`.
  */
 export function scanBatches(
   bytes: Buffer,
@@ -79,18 +82,24 @@ function readBatch(
   }
 }
 
-/** What stands behind the last good batch of a segment. */
+/** Describes the bytes after the last valid batch of a segment. */
 export interface SegmentRemainder {
-  /** Nothing was ever written there: only zeros. */
+  /** True if they are all zeros. */
   readonly zeros: boolean;
-  /** There is a valid record of a later batch than the one that should stand first: that one was durable once. */
+  /**
+   * True if they include a valid record from a batch after the missing one, which proves that the missing batch was
+   * durable.
+   */
   readonly later: boolean;
 }
 
-/** Old values in a reused segment could match one checksum by chance, so a header without valid data must be this near. */
+/**
+ * A header without valid data counts as a later batch only within this many batches, because stale bytes in a reused
+ * segment could match a single checksum by chance.
+ */
 export const NEAR_BATCHES = 16;
 
-/** Looks through the rest of a segment, in which batch `number` is missing or bad. */
+/** Examines the rest of a segment in which batch `number` is missing or invalid. */
 export function inspectRest(
   bytes: Buffer,
   from: number,
@@ -110,8 +119,8 @@ export function inspectRest(
 }
 
 /**
- * Calls `visit` with each record whose header is intact, wherever it stands (records stand on multiples of eight), until
- * it returns false. `data` is null where only the header is good.
+ * Tries every 8-byte-aligned offset and calls `visit` for each record with a valid header, until it returns false.
+ * `data` is null if the record's data is damaged.
  */
 export function forEachRecordIn(
   bytes: Buffer,
@@ -121,7 +130,7 @@ export function forEachRecordIn(
   visit: (record: Omit<DecodedRecord, "data">, data: Uint8Array | null) => boolean,
 ): void {
   for (let at = Math.ceil(from / 8) * 8; at + recordHeaderBytes <= limit; at += 8) {
-    // The byte that tells the type is zero in most of what is no record.
+    // Fast path: the type byte is zero at most offsets that do not start a record.
     if (bytes[at + 12] === 0) continue;
     const found = decodeRecord(bytes, at, limit, seed);
     if (found.type === "nothing") continue;

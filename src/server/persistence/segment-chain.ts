@@ -1,8 +1,8 @@
 /**
- * The segments of the log as they are written: the one that takes batches, those before it, the spare behind it.
+ * Manages the log's segments for writing: the active segment, the sealed ones before it, and the preallocated spare.
  *
- * One `write` at a time; it either makes a batch durable, or rejects. After a rejection with ENOSPC nothing has changed
- * and the same batch may be tried again, after any other the disk cannot be trusted.
+ * Only one `write` may be in flight. It either makes a batch durable or rejects. After ENOSPC nothing has changed and
+ * the batch may be retried. After any other error the disk cannot be trusted.
  */
 
 import type { Clock, Disk, DiskFile, GroupId, Logger, Random } from "../../environment.ts";
@@ -18,31 +18,40 @@ import { setAside } from "./set-aside.ts";
 import type { StorageIdentity } from "./storage.ts";
 import type { TailHint } from "./tail.ts";
 
-/** A segment made in a hurry (the first one, or while the disk was full) has this size: no long wait for zeros. */
+/**
+ * Size of a segment that is created when no spare is ready (at first start, or after a full disk). It is small because
+ * a write waits while it is zeroed.
+ */
 const onDemandSegmentBytes = 4 * 1024 * 1024;
-/** Each segment may be this much larger than the one before it, up to `segmentBytes`: a quiet member stays small. */
+/**
+ * Each segment is at most this many times larger than the previous one, up to `segmentBytes`, so that an idle member
+ * uses little disk space.
+ */
 const growthFactor = 4;
 /** With batches this large, zeroing ahead costs more than growing the file, so the spare is made slowly. */
 const largeBatchBytes = 64 * 1024;
 
-/** Where a group's log and state are at some point of the stream: what the head of a segment repeats. */
+/**
+ * A group's last position, engine state and trust flag at one point in the log. Each segment starts with a checkpoint
+ * of every group.
+ */
 export interface Checkpoint {
   readonly last: Position;
   readonly state: Uint8Array | null;
   readonly untrusted: boolean;
 }
 
-/** One piece of work for the log. */
+/** One group's write, queued for the log. */
 export interface LogItem {
   readonly group: GroupId;
-  /** `StorageEvents.durable` tells it; null: nobody asks. */
+  /** The write number to report to `StorageEvents.durable`, or null for no report. */
   readonly number: number | null;
   readonly records: readonly LogRecord[];
-  /** Of the records on disk. */
+  /** Size of the records on disk. */
   readonly bytes: number;
   /** The highest index in the records. */
   readonly highest: number;
-  /** How things stand behind this item. */
+  /** The group's checkpoint after this item. */
   readonly checkpoint: Checkpoint;
 }
 
@@ -50,7 +59,7 @@ interface SealedSegment {
   readonly sequence: number;
   readonly path: string;
   readonly bytes: number;
-  /** The highest index of each group in it. */
+  /** The highest index of each group in this segment. */
   readonly highest: ReadonlyMap<GroupId, number>;
 }
 
@@ -59,18 +68,18 @@ interface ActiveSegment {
   readonly path: string;
   readonly file: DiskFile;
   readonly seed: number;
-  /** Bytes that were allocated ahead. */
+  /** Preallocated size in bytes. */
   readonly capacity: number;
   /** Whether old records follow `offset`, instead of zeros. */
   readonly isRecycled: boolean;
   readonly highest: Map<GroupId, number>;
-  /** Where the next batch goes. */
+  /** Offset of the next batch. */
   offset: number;
 }
 
-/** What an earlier life left. */
+/** The state of the log as recovered at startup. */
 export interface ChainStart {
-  /** Oldest first; `end`: behind its last good batch. */
+  /** Oldest first. `end` is the offset after the segment's last valid batch. */
   readonly segments: readonly (SealedSegment & { readonly end: number })[];
   /** Segments outside the log, to delete. */
   readonly orphans: readonly string[];
@@ -78,12 +87,12 @@ export interface ChainStart {
   readonly unusable: readonly string[];
   /** Whether only zeros follow the last good batch. Anything else may be acknowledged data, and is never cut off. */
   readonly endsCleanly: boolean;
-  /** The highest number of a segment, and of a batch, so far; the chain behind the last batch. */
+  /** The highest segment number and batch number used so far, and the chain hash after the last batch. */
   readonly sequence: number;
   readonly batch: number;
   readonly chain: number;
   readonly checkpoints: ReadonlyMap<GroupId, Checkpoint>;
-  /** Groups whose log starts anew; the disk does not say so yet. */
+  /** Groups whose log was reset by recovery. The resets must still be recorded on disk. */
   readonly resets: readonly GroupId[];
 }
 
@@ -92,7 +101,7 @@ export interface ChainContext {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Where the segments are. */
+  /** The directory that contains the segments. */
   readonly directory: string;
   readonly identity: StorageIdentity;
   readonly segmentBytes: number;
@@ -111,14 +120,14 @@ export class SegmentChain {
   readonly #released = new Map<GroupId, number>();
   #resets: readonly GroupId[];
   readonly #leftovers: Pick<ChainStart, "orphans" | "unusable" | "endsCleanly">;
-  /** What the first new segment goes on from, until it is made. */
+  /** The end of the recovered log, which the first new segment continues from. Null once that segment exists. */
   #recoveredEnd: { sequence: number; offset: number; path: string } | null;
   #active: ActiveSegment | null = null;
   #sequence: number;
   #batch: number;
   #chain: number;
   #averageBatchBytes = 0;
-  /** Settles when the last segment of the last life is cut to its end: it cannot be removed meanwhile. */
+  /** Settles when the last recovered segment has been truncated. The segment must not be deleted before then. */
   #cleanup: Promise<void> = Promise.resolve();
 
   constructor(context: ChainContext, start: ChainStart, events: PreallocatorEvents) {
@@ -156,14 +165,17 @@ export class SegmentChain {
     );
   }
 
-  /** How far the log is durable. */
+  /** The position of the last durable batch. */
   get tail(): TailHint {
     return { segment: this.#sequence, batch: this.#batch, chain: this.#chain };
   }
 
-  /** Makes the items durable as one batch. Returns the milliseconds that the disk took for it. @throws DiskError */
+  /**
+   * Writes the items as one durable batch, and returns the duration of the disk write in milliseconds.
+   * @throws DiskError
+   */
   async write(items: readonly LogItem[], itemBytes: number): Promise<number> {
-    // Without an await where there is room: the disk begins within the caller's call.
+    // If the active segment has space, nothing is awaited here, so the disk write starts synchronously.
     const active = this.#activeWithSpaceFor(itemBytes + commitRecordBytes) ?? (await this.#roll());
     this.#encoder.begin(active.seed, active.offset, this.#batch + 1);
     for (const item of items) for (const record of item.records) this.#encoder.add(record);
@@ -183,18 +195,21 @@ export class SegmentChain {
     return tookMs;
   }
 
-  /** Entries of the group up to this index are not needed any more: removes the segments that hold nothing else. */
+  /**
+   * Releases the group's entries up to `upTo`, then deletes or recycles the oldest segments that hold only released
+   * entries.
+   */
   async release(group: GroupId, upTo: number): Promise<void> {
     const { disk, directory } = this.#context;
     this.#released.set(group, Math.max(upTo, this.#released.get(group) ?? 0));
     let removed = false;
     for (;;) {
-      // If it fails, the write that it belongs to says so.
+      // A cleanup failure is reported by the write that started the cleanup.
       await this.#cleanup.catch(() => undefined);
       // Another process may own the directory by now.
       if (this.#isClosed) return;
       const [oldest] = this.#sealed;
-      // The newest segment stays: its head repeats the states that older ones held.
+      // Keep the newest segment, because its checkpoints hold the engine states from older segments.
       if (oldest === undefined || (this.#active === null && this.#sealed.length === 1)) break;
       if (![...oldest.highest].every(([id, index]) => index <= (this.#released.get(id) ?? 0))) break;
       this.#sealed.shift();
@@ -211,7 +226,10 @@ export class SegmentChain {
     void this.#recycled.clear();
   }
 
-  /** After the last write: cuts off old records, which recovery would report as a torn batch. */
+  /**
+   * Truncates stale records from a recycled active segment, which recovery would report as a torn batch. Call it after
+   * the last write.
+   */
   async trim(): Promise<void> {
     if (this.#active?.isRecycled !== true) return;
     await this.#active.file.truncate(this.#active.offset);
@@ -226,7 +244,7 @@ export class SegmentChain {
     this.#active = null;
   }
 
-  /** The active segment while it has room; null: a new one is due. */
+  /** Returns the active segment if it can take `bytes` more, or null if a new segment is needed. */
   #activeWithSpaceFor(bytes: number): ActiveSegment | null {
     const active = this.#active;
     if (active === null) return null;
@@ -237,7 +255,7 @@ export class SegmentChain {
     return !hasNext && end <= 2 * this.#context.segmentBytes ? active : null;
   }
 
-  /** Makes the next segment: header and first batch are durable before the file gets its name. */
+  /** Starts the next segment. Its header and first batch are durable before the file is renamed to its final name. */
   async #roll(): Promise<ActiveSegment> {
     const { disk, directory, segmentBytes, random, identity } = this.#context;
     const recycled = await this.#recycled.take();
@@ -277,7 +295,7 @@ export class SegmentChain {
     try {
       await disk.syncDirectory(directory);
     } catch (error) {
-      // The name is there, whether it stays is not known: unlike a write that did not fit this cannot be tried again.
+      // The rename may or may not be durable. Unlike a write that ran out of space, this cannot be retried.
       await file.close();
       throw storageFailed(`cannot sync the new segment ${path} to disk`, error);
     }
@@ -314,7 +332,7 @@ export class SegmentChain {
     this.#preallocator.prepare(Math.min(this.#context.segmentBytes, growthFactor * lastBytes));
   }
 
-  /** Everything older segments say that is still true, apart from entries. */
+  /** Returns the records of a new segment's first batch: a checkpoint for every group, and any pending resets. */
   #checkpointRecords(): LogRecord[] {
     const records: LogRecord[] = [];
     const empty = new Uint8Array(0);

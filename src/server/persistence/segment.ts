@@ -1,12 +1,13 @@
 /**
- * A segment: one file of the log. A header, a first batch with a checkpoint of every group, then batches.
+ * A segment is one file of the log. It holds a header, a first batch with a checkpoint of every group, and further
+ * batches.
  *
  *     0       8    12     16    24        32       40        48        56           64           68      72
  *     | magic | hc | form | seq | cluster | member | prevSeq | prevEnd | firstBatch | prev chain | nonce | first batch ...
  *
- * The header says where in the segment before it the log ends that it goes on from: whatever stands behind that place
- * (a torn batch, a lost time line) is no part of the log. Header and first batch are on disk before the file gets its
- * name, so that a named segment with a bad header is always damage, never a torn write.
+ * The header records where the log ends in the previous segment. Anything after that offset, such as a torn batch or
+ * data abandoned after damage, is not part of the log. The header and first batch are durable before the file gets its
+ * final name, so an invalid header always means damage, never a torn write.
  */
 import type { ClusterId, MemberId } from "../../environment.ts";
 import { checksum, mix } from "./checksum.ts";
@@ -17,19 +18,19 @@ const formatVersion = 1;
 export const segmentHeaderBytes = 72;
 
 export interface SegmentHeader {
-  /** From 1, growing; also in the file's name. */
+  /** Increases from 1. Also appears in the file name. */
   readonly sequence: number;
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
-  /** The segment this one goes on from; 0: none. */
+  /** Sequence number of the previous segment, or 0 if there is none. */
   readonly previousSequence: number;
-  /** Where the log ends in the previous segment. */
+  /** Offset at which the log ends in the previous segment. */
   readonly previousEnd: number;
   /** Number of the first batch in this segment. */
   readonly firstBatch: number;
-  /** The chain behind the last batch of the previous segment. */
+  /** The chain hash after the last batch of the previous segment. */
   readonly previousChain: number;
-  /** Drawn anew for each segment: bytes of an older life of the file never pass. */
+  /** Random for each segment, so that records from an earlier use of the file fail verification. */
   readonly nonce: number;
 }
 
@@ -49,7 +50,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return bytes;
 }
 
-/** Null if this is no intact header of a format that is known here. */
+/** Returns null if the header is damaged or has an unknown format. */
 export function decodeSegmentHeader(bytes: Buffer): SegmentHeader | null {
   if (bytes.length < segmentHeaderBytes || bytes.toString("latin1", 0, 8) !== magic) return null;
   if (checksum(bytes.subarray(12, segmentHeaderBytes), 0) !== bytes.readUInt32LE(8)) return null;
@@ -73,7 +74,7 @@ export function decodeSegmentHeader(bytes: Buffer): SegmentHeader | null {
   };
 }
 
-/** What the checksums of all records in a segment start from. */
+/** Returns the seed from which the checksums of all records in the segment are derived. */
 export function segmentSeed(header: SegmentHeader): number {
   return mix(mix(header.nonce, header.sequence), Number(header.memberId & 0xffff_ffffn));
 }
@@ -82,7 +83,7 @@ export function segmentName(sequence: number): string {
   return `${String(sequence).padStart(16, "0")}.log`;
 }
 
-/** Null for a name that is not a segment's. */
+/** Parses the sequence number from a segment's file name. Returns null for any other name. */
 export function sequenceOf(name: string): number | null {
   return /^\d{16}\.log$/.test(name) ? Number(name.slice(0, 16)) : null;
 }

@@ -3,8 +3,8 @@ const smallBytes = 2048;
 const slabBytes = 16 * 1024;
 
 /**
- * Copies data out of a buffer that will be used again, so that keeping one small piece never keeps a whole segment in
- * memory: large pieces get memory of their own, small ones share slabs of 16 KiB.
+ * Returns a function that copies data out of a reusable buffer, so that retaining a small piece does not retain a whole
+ * segment. Large pieces get their own allocation, and small ones share 16 KiB slabs.
  */
 export function createSlabs(): (data: Uint8Array) => Uint8Array {
   let slab = new Uint8Array(0);

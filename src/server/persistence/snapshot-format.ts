@@ -1,5 +1,5 @@
 /**
- * The file of a snapshot: a header, the content in blocks that each have a checksum, and a footer that closes it.
+ * The snapshot file format: a header, the content in checksummed blocks, and a footer.
  *
  *     | header, membership, zeros to 8 | block | block | ... | last block (shorter) | footer |
  *
@@ -24,14 +24,14 @@ export const footerBytes = 32;
 export const blockHeaderBytes = 8;
 /** Content bytes of every block but the last. */
 export const blockBytes: number = 64 * 1024;
-/** The most bytes a membership takes in a header: thousands of members. */
+/** Maximum size of the encoded membership in a header, enough for thousands of members. */
 const maxMembershipBytes: number = 64 * 1024;
 
 export interface SnapshotHeader {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   readonly group: GroupId;
-  /** Seeds the blocks' checksums: blocks of another file do not pass. */
+  /** Seeds the block checksums, so that blocks from another file fail verification. */
   readonly nonce: number;
   readonly meta: SnapshotMeta;
 }
@@ -61,7 +61,7 @@ export function encodeSnapshotHeader(header: SnapshotHeader): Buffer {
   return bytes;
 }
 
-/** How long the header that begins with these bytes is; null if it is none. */
+/** Returns the full length of the header that starts with these bytes, or null if they do not start a valid header. */
 export function snapshotHeaderBytes(fixed: Buffer): number | null {
   if (fixed.length < fixedHeaderBytes || fixed.toString("latin1", 0, 8) !== magic) return null;
   const members = fixed.readUInt32LE(56);
@@ -69,7 +69,7 @@ export function snapshotHeaderBytes(fixed: Buffer): number | null {
   return aligned(fixedHeaderBytes + members);
 }
 
-/** What is needed to find and verify the blocks, from a header that may be damaged elsewhere. */
+/** Returns the fields needed to locate and verify the blocks, without verifying the header itself. */
 export function unverifiedLayout(fixed: Buffer): { readonly headerBytes: number; readonly nonce: number } {
   return { headerBytes: aligned(fixedHeaderBytes + fixed.readUInt32LE(56)), nonce: fixed.readUInt32LE(36) };
 }
@@ -123,7 +123,7 @@ export function blockChecksum(content: Uint8Array, nonce: number, number: number
   return checksum(content, mix(nonce, number));
 }
 
-/** Where block `number` begins in a file whose header has `headerBytes`. */
+/** Returns the file offset of block `number`, given the size of the header. */
 export function blockOffset(headerBytes: number, number: number): number {
   return headerBytes + number * (blockHeaderBytes + blockBytes);
 }

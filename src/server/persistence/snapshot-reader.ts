@@ -1,4 +1,4 @@
-/** Reading a snapshot's file: nothing leaves here that does not match its checksum. */
+/** Reads a snapshot file. All content is verified against its checksums before it is returned. */
 
 import type { Disk, DiskFile } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
@@ -20,9 +20,9 @@ import {
 } from "./snapshot-format.ts";
 import type { SnapshotReader } from "./storage.ts";
 
-/** Blocks checked with one read. */
+/** Number of blocks that `verify` reads at a time. */
 const blocksPerRead = 16;
-/** The most bytes one `read` gives. */
+/** Maximum number of bytes that one `read` returns. */
 const maxReadBytes: number = 64 * 1024 * 1024;
 
 export class SnapshotFile implements SnapshotReader {
@@ -88,8 +88,8 @@ export class SnapshotFile implements SnapshotReader {
     const first = Math.floor(offset / blockBytes);
     const last = Math.floor((end - 1) / blockBytes);
     const blocks = await this.#readBlocks(first, last + 1);
-    // They close up where they are, over the headers between them: each buffer more brings the next collection of garbage
-    // nearer, which looks at all keys.
+    // Compact the blocks in place, overwriting the block headers. Allocating another buffer would bring forward the
+    // next full garbage collection, which has to scan every key.
     const { buffer, byteOffset } = blocks[0] as Buffer;
     const content = new Uint8Array(buffer, byteOffset + offset - first * blockBytes, end - offset);
     let at = 0;
@@ -102,7 +102,10 @@ export class SnapshotFile implements SnapshotReader {
     return content;
   }
 
-  /** Reads all of it. @throws QuorateError with code `DATA_CORRUPT` if any of it is damaged. */
+  /**
+   * Reads and verifies the whole snapshot.
+   * @throws QuorateError with code `DATA_CORRUPT` if any part is damaged
+   */
   async verify(): Promise<void> {
     let digest = 0;
     for (let first = 0; first < this.#footer.blocks; first += blocksPerRead) {
@@ -123,7 +126,7 @@ export class SnapshotFile implements SnapshotReader {
     this.#onClose();
   }
 
-  /** Contents of the blocks from `first` to before `next`, each checked. */
+  /** Reads and verifies the blocks from `first` up to but excluding `next`, and returns their contents. */
   async #readBlocks(first: number, next: number): Promise<Buffer[]> {
     const from = blockOffset(this.#headerBytes, first);
     const blocksEnd = this.#headerBytes + this.#footer.size + this.#footer.blocks * blockHeaderBytes;
@@ -143,7 +146,7 @@ export class SnapshotFile implements SnapshotReader {
   }
 }
 
-/** Fewer bytes than asked for stand for a file that was cut: the rest reads as zeros and fails its check. */
+/** Reads `length` bytes. If the file is truncated, the rest is returned as zeros and fails its checksum later. */
 export async function readExactly(file: DiskFile, offset: number, length: number): Promise<Buffer> {
   const bytes = Buffer.alloc(length);
   let done = 0;

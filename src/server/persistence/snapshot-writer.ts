@@ -1,4 +1,4 @@
-/** Writing a snapshot's file under a name of its own; publishing it is `snapshots.ts`. */
+/** Writes a snapshot file under a temporary name. `snapshots.ts` publishes it. */
 
 import type { DiskFile } from "../../environment.ts";
 import { assert, InvariantViolation } from "../../errors.ts";
@@ -14,18 +14,20 @@ import {
 } from "./snapshot-format.ts";
 import type { SnapshotWriter } from "./storage.ts";
 
-/** Blocks are gathered and written this many at once. */
+/** Number of blocks that are buffered and written together. */
 const blocksPerWrite = 16;
-/** Synced after this many bytes, so that the log's own syncs never wait behind hundreds of megabytes. */
+/**
+ * The file is synced after this many bytes, so that the log's syncs never wait for hundreds of megabytes to be flushed.
+ */
 const syncBytes = 8 * 1024 * 1024;
 
-/** What the owner of a writer does for it. */
+/** Callbacks through which a writer publishes or discards its file. */
 export interface SnapshotOwner {
   /** Makes the finished, synced file the group's newest snapshot. */
   publish(): Promise<void>;
   /** Removes the file, which will not be published. */
   discard(): Promise<void>;
-  /** An operation on the file failed: says with which error the caller gets to know. */
+  /** Called when a file operation fails. Returns the error to throw to the writer's caller. */
   failed(error: unknown): Error;
 }
 
@@ -33,9 +35,12 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly #file: DiskFile;
   readonly #header: SnapshotHeader;
   readonly #owner: SnapshotOwner;
-  /** Blocks not written yet: headers and content as in the file. */
+  /** Blocks that have not been written yet, in their on-disk layout. */
   readonly #buffer: Buffer = Buffer.allocUnsafeSlow(blocksPerWrite * (blockHeaderBytes + blockBytes));
-  /** Bytes of `#buffer` that are complete blocks, and content bytes in the block behind them. */
+  /**
+   * `#complete` counts the bytes of complete blocks in `#buffer`, and `#partial` the content bytes of the block after
+   * them.
+   */
   #complete = 0;
   #partial = 0;
   #fileOffset = 0;
@@ -104,7 +109,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     await this.#owner.discard();
   }
 
-  /** One operation at a time; a failure ends the snapshot and removes its file. */
+  /** Runs one operation, and rejects concurrent ones. A failure ends the snapshot and deletes its file. */
   async #run(work: () => Promise<void>): Promise<void> {
     if (this.#state !== "open") throw new InvariantViolation(`a snapshot that is ${this.#state} cannot be written to`);
     this.#state = "busy";

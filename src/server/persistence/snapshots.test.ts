@@ -17,7 +17,7 @@ async function groupOf(machine: Machine): Promise<GroupStorage> {
 
 const pattern = Buffer.from(Array.from({ length: 3 * blockBytes + 77 }, (_, at) => (at * 31 + (at >> 8)) % 256));
 
-test("content comes back from any place in any length, however it was cut when it was written", async () => {
+test("any range of the content can be read back, regardless of the chunk size used to write it", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.constantFrom(0, 1, blockBytes - 1, blockBytes, blockBytes + 1, 3 * blockBytes, pattern.length),
@@ -46,7 +46,7 @@ test("content comes back from any place in any length, however it was cut when i
   );
 });
 
-test("every damaged byte of a snapshot is noticed: by the reader, and by the next start", async () => {
+test("a corrupt byte in a snapshot is detected when it is read and at the next startup", async () => {
   const machine = new Machine(1);
   const group = await groupOf(machine);
   const writer = await group.beginSnapshot(meta);
@@ -56,7 +56,7 @@ test("every damaged byte of a snapshot is noticed: by the reader, and by the nex
   const whole = machine.contentOf(path);
   const headerAndMore = Array.from({ length: 200 }, (_, at) => at);
   const footerAndMore = Array.from({ length: 150 }, (_, at) => whole.length - 1 - at);
-  // Zeros between the membership and the first block are checked with the header.
+  // The header checksum also covers the padding between the membership and the first block.
   for (const at of [...headerAndMore, 30_000, 65_000, ...footerAndMore]) {
     machine.alter(path, (content) => content.writeUInt8((whole[at] ?? 0) ^ 0x40, at));
     const readAll = async (): Promise<void> => {
@@ -75,7 +75,7 @@ test("every damaged byte of a snapshot is noticed: by the reader, and by the nex
   assert.equal(recovered.entries.length, 2);
 });
 
-test("where the log was released a damaged snapshot is a loss", async () => {
+test("a lost snapshot counts as data loss if the entries that it covered were released", async () => {
   const machine = new Machine(2);
   const { storage } = await machine.open({ segmentBytes: 4096 });
   const group = storage.group(0);
@@ -98,7 +98,7 @@ test("where the log was released a damaged snapshot is a loss", async () => {
   assert.equal(Buffer.from(recovered.state ?? "").toString(), "vote 60", "the vote is still known");
 });
 
-test("a snapshot that is given up, or that a crash cut short, leaves nothing behind", async () => {
+test("a snapshot that is aborted or interrupted by a crash leaves no file", async () => {
   const machine = new Machine(3);
   const group = await groupOf(machine);
   const aborted = await group.beginSnapshot(meta);
@@ -121,7 +121,7 @@ test("a snapshot that is given up, or that a crash cut short, leaves nothing beh
   );
 });
 
-test("two writes at once to one snapshot are wrong use", async () => {
+test("concurrent writes to one snapshot throw InvariantViolation", async () => {
   const group = await groupOf(new Machine(4));
   const writer = await group.beginSnapshot(meta);
   const first = writer.write(pattern);

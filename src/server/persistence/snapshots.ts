@@ -1,6 +1,6 @@
 /**
- * The snapshots of all groups of a member: found and checked at the start, published by a rename when they are whole and
- * durable, removed when a newer one is published and nobody reads them any more.
+ * Manages the snapshots of all of a member's groups. Snapshots are verified at startup, published by renaming once they
+ * are complete and durable, and deleted when a newer one is published and their last reader has closed.
  */
 
 import type { Disk, GroupId, Logger, Random } from "../../environment.ts";
@@ -16,7 +16,7 @@ interface PublishedSnapshot {
   readonly meta: SnapshotMeta;
   readonly fileBytes: number;
   readers: number;
-  /** To be removed with the last reader. */
+  /** If true, the file is deleted when its last reader closes. */
   outdated: boolean;
 }
 
@@ -26,23 +26,23 @@ export interface SnapshotsContext {
   readonly logger: Logger;
   readonly directory: string;
   readonly identity: StorageIdentity;
-  /** Resolves when all that was written to the log before is durable. */
+  /** Resolves when all earlier writes to the log are durable. */
   readonly barrier: () => Promise<void>;
-  /** The disk failed in a way that nothing may be believed after. */
+  /** Called on a disk error after which the storage cannot be trusted. */
   readonly failed: (error: Error) => void;
   /** A snapshot did not fit on the disk. */
   readonly full?: () => void;
 }
 
 export interface FoundSnapshots {
-  /** The newest intact one of each group. */
+  /** The newest intact snapshot of each group. */
   readonly newest: ReadonlyMap<GroupId, SnapshotMeta>;
   readonly findings: ReadonlyMap<GroupId, readonly string[]>;
   /** Paths of newer snapshots that failed verification. */
   readonly damaged: readonly string[];
 }
 
-/** Null if it is not the name of a published snapshot. */
+/** Parses the file name of a published snapshot. Returns null for any other name. */
 export function parseSnapshotName(name: string): { group: GroupId; index: number; epoch: number } | null {
   const parts = /^(\d+)-(\d+)-(\d+)\.snap$/.exec(name);
   return parts === null ? null : { group: Number(parts[1]), index: Number(parts[2]), epoch: Number(parts[3]) };
@@ -51,9 +51,9 @@ export function parseSnapshotName(name: string): { group: GroupId; index: number
 export class Snapshots {
   readonly #context: SnapshotsContext;
   readonly #published = new Map<GroupId, PublishedSnapshot>();
-  /** Files that are outdated and still read, or being written: path and bytes. */
+  /** Sizes by path of the files that are unfinished, or outdated but not yet deleted. */
   readonly #otherFiles = new Map<string, number>();
-  /** One publication at a time. */
+  /** Serializes publications. */
   #publishing: Promise<void> = Promise.resolve();
 
   constructor(context: SnapshotsContext) {
@@ -71,7 +71,7 @@ export class Snapshots {
     return this.#published.get(group)?.meta ?? null;
   }
 
-  /** Reads and checks what is there. Changes nothing on the disk; see `tidy`. */
+  /** Finds and verifies the newest snapshot of each group. Does not modify the disk; see `removeObsolete`. */
   async load(): Promise<FoundSnapshots> {
     const { disk, directory } = this.#context;
     const newest = new Map<GroupId, SnapshotMeta>();
@@ -81,7 +81,7 @@ export class Snapshots {
     for (const name of await disk.list(directory)) {
       const parts = parseSnapshotName(name);
       if (parts !== null) named.push({ name, ...parts });
-      // Only what `begin` names is an unfinished snapshot. Other files belong to the user.
+      // Only names in the format that `begin` uses are unfinished snapshots. Other files belong to the user.
       else if (/^\d+-\d+-\d+\.[0-9a-f]{8}\.new$/.test(name)) this.#otherFiles.set(`${directory}/${name}`, 0);
     }
     named.sort((one, other) => other.index - one.index);
@@ -170,8 +170,8 @@ export class Snapshots {
   }
 
   /**
-   * Only after all that the log was given before is durable: the entries and the epoch a snapshot rests on are then on
-   * disk with it, in the order in which they came to be.
+   * Publishes a snapshot after all earlier log writes are durable, so that it never reaches the disk before the entries
+   * and epoch that it depends on.
    */
   async #publish(group: GroupId, meta: SnapshotMeta, from: string, to: string, fileBytes: number): Promise<void> {
     const { disk, directory, barrier } = this.#context;
@@ -179,7 +179,7 @@ export class Snapshots {
       await barrier();
       const before = this.#published.get(group);
       if (before !== undefined && before.meta.index >= meta.index) {
-        // A newer one was published meanwhile: it covers all that this one does.
+        // A snapshot that covers this one was published in the meantime.
         await this.#remove(from);
         return;
       }

@@ -1,15 +1,21 @@
 /**
- * What survives a crash: a log of entries, the engine's own state, and snapshots, for all groups of one member.
+ * Durable storage for all groups of one member: log entries, engine state and snapshots. It is independent of the
+ * engine and does not interpret commands.
  *
- * Promises: writes become durable in the order they were given; a torn tail is told from damage by a total decision
- * table; nothing damaged is ever handed out as good; an fsync error poisons the store for good. Must not know what a
- * command means or which engine is running.
+ * Guarantees:
+ * - Writes become durable in the order in which they were submitted.
+ * - A total decision table distinguishes a torn tail from damage.
+ * - Damaged data is never returned as valid.
+ * - An fsync error fails the storage permanently.
  */
 
 import type { ClusterId, GroupId, MemberId } from "../../environment.ts";
 import type { Entry, SnapshotMeta, Write } from "../consensus/engine.ts";
 
-/** Who a data directory belongs to. Written once, when the directory is made; checked at each start. */
+/**
+ * Identifies the member that owns a data directory. Written when the directory is created, and checked at every
+ * startup.
+ */
 export interface StorageIdentity {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
@@ -17,15 +23,18 @@ export interface StorageIdentity {
   readonly engine: string;
 }
 
-/** What a group's storage held when it was opened. */
+/** The contents of a group's storage when it was opened. */
 export interface Recovered {
   readonly state: Uint8Array | null;
   readonly snapshot: SnapshotMeta | null;
-  /** Contiguous, behind the snapshot. */
+  /** The contiguous entries after the snapshot. */
   readonly entries: readonly Entry[];
   /** See `EngineStart.untrusted`. */
   readonly untrusted: boolean;
-  /** What was found and done, in words for a log line: a torn tail dropped, a snapshot skipped. Empty if all was well. */
+  /**
+   * Log messages about problems found during recovery, such as a dropped torn tail or a skipped snapshot. Empty if
+   * there were none.
+   */
   readonly findings: readonly string[];
 }
 
@@ -34,48 +43,62 @@ export interface StorageEvents {
   durable(group: GroupId, write: number): void;
   /** A batch of the log was written and synced in this many milliseconds. */
   synced?(tookMs: number): void;
-  /** The disk is full (true): writes wait and are tried again. Or has room again (false). */
+  /**
+   * Called with true when the disk is full, and with false when it has space again. Writes that do not fit wait and are
+   * retried.
+   */
   full(isFull: boolean): void;
-  /** The store is poisoned: nothing further will become durable. The member must end. */
+  /** Called when the storage has failed permanently. No further write will become durable, so the member must stop. */
   failed(error: Error): void;
 }
 
-/** A snapshot being written. Chunks arrive in order. Invisible until `commit` resolves. */
+/** A snapshot that is being written, in order, chunk by chunk. It is not visible until `commit` resolves. */
 export interface SnapshotWriter {
   readonly meta: SnapshotMeta;
-  /** Bytes taken so far: where a resumed transfer goes on. */
+  /** Number of content bytes accepted so far. An interrupted transfer resumes here. */
   readonly offset: number;
   write(chunk: Uint8Array): Promise<void>;
-  /** Checks, syncs and publishes it. Older snapshots of the group are removed afterwards, except one being read. */
+  /**
+   * Completes, syncs and publishes the snapshot. The group's older snapshots are then deleted, once they have no
+   * readers.
+   */
   commit(): Promise<void>;
   abort(): Promise<void>;
 }
 
-/** A published snapshot opened for reading: a file that stays readable until closed, also when a newer one replaces it. */
+/**
+ * A published snapshot that is open for reading. It stays readable until it is closed, even if a newer one replaces it.
+ */
 export interface SnapshotReader {
   readonly meta: SnapshotMeta;
   /** Bytes of content, without the file's own header and checksums. */
   readonly size: number;
-  /** The content from `offset` on, at most `length` bytes, checked against its checksums. */
+  /** Returns up to `length` bytes of content from `offset`, verified against their checksums. */
   read(offset: number, length: number): Promise<Uint8Array>;
   close(): Promise<void>;
 }
 
 export interface GroupStorage {
-  /** Until the first `write`, with which it is let go: the entries are the engine's by then. */
+  /**
+   * The data recovered at startup. Available only until the first `write`, because the engine owns the entries from
+   * then on.
+   */
   readonly recovered: Recovered;
-  /** Queues a write; `StorageEvents.durable` tells when it is on disk. Writes that wait are synced together. */
+  /** Queues a write. `StorageEvents.durable` reports when it is on disk. Queued writes share one sync. */
   write(write: Write): void;
   /**
-   * The engine is not `untrusted` any more: a leader has made good what was lost. Until this is durable, each start is
-   * `untrusted` again.
+   * Clears the group's `untrusted` flag after a leader has repaired the data loss. Until this is durable, a restart
+   * recovers the group as `untrusted` again.
    */
   markTrusted(): void;
-  /** Begins a snapshot of this state machine's state, or of one received from a peer. */
+  /** Starts writing a snapshot, either of the local state machine or one received from a peer. */
   beginSnapshot(meta: SnapshotMeta): Promise<SnapshotWriter>;
   /** The newest published snapshot, or null. */
   openSnapshot(): Promise<SnapshotReader | null>;
-  /** Entries up to this index are covered by a published snapshot: their segments may go. */
+  /**
+   * Allows the segments that hold entries up to this index to be deleted. A published snapshot must cover those
+   * entries.
+   */
   release(upTo: number): Promise<void>;
 }
 
@@ -87,11 +110,11 @@ export interface Storage {
   /** Stores whether peers can repair this member, for a later start that cannot read the membership. */
   recordRepairable(isRepairable: boolean): void;
   /**
-   * Takes no more writes, and resolves when those that are queued are durable or given up. A full disk gets one more
-   * chance; then snapshots that wait for the log fail, so that whoever writes one can end. A disk that hangs is waited
-   * for.
+   * Stops accepting writes, and resolves when the queued writes are durable or abandoned. On a full disk they are
+   * retried once, and then snapshot commits that wait for the log are rejected so that their callers can finish. There
+   * is no timeout if the disk hangs.
    */
   finish(): Promise<void>;
-  /** Finishes and lets go of the directory. Nobody may be writing or reading a snapshot any more. */
+  /** Calls `finish` and releases the directory. No snapshot may still be open for reading or writing. */
   close(): Promise<void>;
 }

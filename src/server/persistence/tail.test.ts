@@ -7,7 +7,7 @@ import { Machine } from "./testing/machine.ts";
 const identity = { clusterId: 2n ** 64n - 1n, memberId: 1n, engine: "raft" };
 const state = { version: 3, identity, hint: { segment: 9, batch: 2 ** 40, chain: 0xfffffffe } };
 
-test("a slot comes back; any changed byte, and the other slot's place, are noticed", () => {
+test("a slot round-trips, and is rejected if a byte is corrupt or it is read from the other slot's position", () => {
   const bytes = encodeSlot(state);
   assert.deepEqual(decodeSlot(bytes, 1), state);
   assert.equal(decodeSlot(bytes, 0), null);
@@ -20,7 +20,7 @@ test("a slot comes back; any changed byte, and the other slot's place, are notic
   assert.throws(() => encodeSlot({ ...state, identity: { ...identity, engine: "e".repeat(33) } }), /longer than 32/);
 });
 
-test("whatever a crash does to one writing, the state before it or the new one is read", async () => {
+test("after a crash during a write, either the previous or the new state is read", async () => {
   for (let seed = 1; seed <= 50; seed++) {
     const random = new SeededRandom(seed);
     const machine = new Machine(seed);
@@ -40,7 +40,7 @@ test("whatever a crash does to one writing, the state before it or the new one i
   }
 });
 
-test("with one slot damaged the other one counts; a missing file is no state", async () => {
+test("if one slot is damaged the other is used, and a missing file yields null", async () => {
   const machine = new Machine(1);
   const { disk } = machine.boot();
   assert.equal(await readTail(disk, "."), null);

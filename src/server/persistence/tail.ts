@@ -1,7 +1,7 @@
 /**
- * The tail hint: how far the log was durable a moment ago, written now and then into one of two slots in turn, so that
- * a torn write of one leaves the other. A log that ends before it has lost something, where its own end would look like
- * a torn batch. Also carries the identity, as a second copy.
+ * The tail hint records a recent durable position of the log. If the log ends before that position, data was lost, even
+ * if the end looks like a torn batch. The hint is written periodically, alternating between two slots, so that a torn
+ * write leaves the other slot intact. The file also holds a second copy of the identity.
  *
  *     0    4      8         16        24       32        40       48     52  53          85           86  88
  *     | hc | form | version | cluster | member | segment | batch  | chain|len| engine ...| repairable | 0 |
@@ -22,7 +22,10 @@ const slotDistance = 4096;
 const slotBytes = 88;
 export const maxEngineNameBytes = 32;
 
-/** Batch `batch` of the log was durable, and the chain behind it was `chain`. Batch 0: nothing was. */
+/**
+ * States that batch number `batch` was durable, with the chain hash `chain` after it. `batch` is 0 if no batch was
+ * durable.
+ */
 export interface TailHint {
   readonly segment: number;
   readonly batch: number;
@@ -30,11 +33,14 @@ export interface TailHint {
 }
 
 export interface Tail {
-  /** Grows with each writing; its lowest bit names the slot. */
+  /** Incremented by each write. Its lowest bit selects the slot. */
   readonly version: number;
   readonly identity: StorageIdentity;
   readonly hint: TailHint;
-  /** Whether the other members could repair this one, by the membership at that time. Absent: unknown. */
+  /**
+   * Whether the other members could repair this one, according to the membership at the time of writing. Absent if
+   * unknown.
+   */
   readonly isRepairable?: boolean | undefined;
 }
 
@@ -74,7 +80,7 @@ export function decodeSlot(bytes: Buffer, slot: number): Tail | null {
   return repairable === 0 ? tail : { ...tail, isRepairable: repairable === 2 };
 }
 
-/** The newer of the slots that are intact, or null. */
+/** Returns the newer of the intact slots, or null if the file is missing or both are damaged. */
 export async function readTail(disk: Disk, directory: string): Promise<Tail | null> {
   let bytes: Buffer;
   try {
@@ -89,7 +95,7 @@ export async function readTail(disk: Disk, directory: string): Promise<Tail | nu
   return zero.version > one.version ? zero : one;
 }
 
-/** Writes the slots in turn. One writing at a time. */
+/** Writes the tail hint, alternating between the slots. Writes must not overlap. */
 export class TailFile {
   /** Stored with each write. */
   isRepairable: boolean | undefined;
@@ -104,7 +110,7 @@ export class TailFile {
     this.isRepairable = last?.isRepairable;
   }
 
-  /** The caller makes a new file's name durable. */
+  /** Opens or creates the file. After creating it, the caller must sync the directory. */
   static async open(disk: Disk, directory: string, identity: StorageIdentity, last: Tail | null): Promise<TailFile> {
     const file = await disk.open(`${directory}/${tailName}`, "write");
     return new TailFile(file, identity, last);

@@ -1,9 +1,9 @@
 /**
- * The log on disk: one stream of batches for all groups of a member.
+ * The write-ahead log: one stream of batches for all groups of a member.
  *
- * One batch is under way at a time; what arrives meanwhile goes into the next one, so one sync covers all of it. A write
- * that does not fit is tried again until it does, in its place in the order. A sync that fails ends it all: what the
- * disk has then is unknown, and asking again may be answered with a lie.
+ * One batch is in flight at a time. Writes that arrive meanwhile form the next batch and share one sync (group commit).
+ * A write that does not fit on the disk is retried until it does, and keeps its place in the order. A failed sync is
+ * fatal, because the disk's contents are then unknown and a retried sync may falsely report success.
  */
 import type { GroupId } from "../../environment.ts";
 import { asError, isFull, storageFailed } from "./errors.ts";
@@ -12,9 +12,9 @@ import { type ChainContext, type ChainStart, type LogItem, SegmentChain } from "
 import type { StorageEvents } from "./storage.ts";
 import type { TailFile } from "./tail.ts";
 
-/** A batch takes queued items until it has this many bytes. */
+/** Maximum size of a batch, unless a single item is larger. */
 const maxBatchBytes = 4 * 1024 * 1024;
-/** After a batch the tail hint is written within this time. */
+/** Maximum delay between a batch and the next write of the tail hint. */
 const hintDelayMs = 1000;
 
 export interface WalContext extends ChainContext {
@@ -24,7 +24,7 @@ export interface WalContext extends ChainContext {
 
 type WalState =
   | { readonly type: "open" }
-  /** Writes what is queued, takes nothing more. */
+  /** Queued items are still written, but new ones are ignored. */
   | { readonly type: "closing" }
   | { readonly type: "closed" }
   | { readonly type: "failed"; readonly error: Error };
@@ -40,21 +40,27 @@ export class Wal {
   readonly #segments: SegmentChain;
   #state: WalState = { type: "open" };
   #queue: LogItem[] = [];
-  /** Items taken since the start, and how many of them are durable. */
+  /** `#accepted` counts the items accepted since startup, and `#finished` those that are durable. */
   #accepted = 0;
   #finished = 0;
   #waiters: Waiter[] = [];
   #running = false;
-  /** What is still queued at the close will not be written. */
+  /** Set when the queued items were dropped because the log was closed on a full disk. */
   #gaveUp = false;
-  /** Settles when the batch under way, if any, is through. */
+  /** Settles when the write loop has stopped and no batch is in flight. */
   #writeLoop: Promise<void> = Promise.resolve();
   #wakeRetry: (() => void) | null = null;
-  /** A batch does not fit; there is no room for a next segment; what the owner was told of both. */
+  /**
+   * The disk counts as full if a batch does not fit (`#appendFull`) or no spare segment fits (`#spareFull`).
+   * `#reportedFull` is the last value emitted.
+   */
   #appendFull = false;
   #spareFull = false;
   #reportedFull = false;
-  /** A writing of the tail hint is due; settles when the last one is through. */
+  /**
+   * `#hintScheduled` is true while a write of the tail hint is scheduled. `#hintWrite` settles when the last such write
+   * completes.
+   */
   #hintScheduled = false;
   #hintWrite: Promise<void> = Promise.resolve();
 
@@ -75,18 +81,19 @@ export class Wal {
     return this.#segments.bytes;
   }
 
-  /** Queues an item. Once the log failed or was closed it will never be durable, and nothing says otherwise. */
+  /** Queues an item. If the log has failed or is closing, the item is ignored and never reported as durable. */
   append(item: LogItem): void {
     if (this.#state.type !== "open") return;
     this.#queue.push(item);
     this.#accepted++;
     if (this.#running) return;
     this.#running = true;
-    // At once: peers wait for the disk, and the rest of this turn's work for nobody.
+    // Start immediately, because peers are waiting for this write, and the rest of the event-loop iteration is less
+    // urgent.
     this.#writeLoop = this.#storeQueue();
   }
 
-  /** Resolves when all that was appended before is durable; rejects when it never will be. */
+  /** Resolves when all previously appended items are durable. Rejects if they never will be. */
   barrier(): Promise<void> {
     if (this.#state.type === "failed") return Promise.reject(this.#state.error);
     if (this.#finished === this.#accepted) return Promise.resolve();
@@ -94,7 +101,7 @@ export class Wal {
     return new Promise((resolve, reject) => this.#waiters.push({ after: this.#accepted, resolve, reject }));
   }
 
-  /** Entries of the group up to this index are not needed any more. */
+  /** Releases the group's entries up to this index, so that their segments can be deleted. */
   async release(group: GroupId, upTo: number): Promise<void> {
     if (this.#state.type === "failed") throw this.#state.error;
     try {
@@ -105,7 +112,7 @@ export class Wal {
     }
   }
 
-  /** Gives up disk space that is held only for speed. */
+  /** Starts to delete the segments that were kept for reuse. */
   freeSpace(): void {
     this.#segments.freeSpace();
   }
@@ -116,7 +123,7 @@ export class Wal {
     this.#hintWrite = this.#hintWrite.then(() => this.#writeHint());
   }
 
-  /** Poisons the log: nothing further becomes durable. */
+  /** Fails the log permanently. No further write becomes durable. */
   fail(cause: Error): void {
     if (this.#state.type === "failed" || this.#state.type === "closed") return;
     const { directory, logger, events } = this.#context;
@@ -130,8 +137,8 @@ export class Wal {
   }
 
   /**
-   * Takes nothing more, and resolves when what is queued is durable or given up: a full disk gets one more chance, then
-   * whoever waits for a barrier is told. A disk that hangs is waited for.
+   * Stops accepting items, and resolves when the queued ones are durable or abandoned. On a full disk they are retried
+   * once, and then pending barriers are rejected. There is no timeout if the disk hangs.
    */
   async finish(): Promise<void> {
     if (this.#state.type === "open") {
@@ -141,16 +148,16 @@ export class Wal {
     await this.barrier().catch(() => undefined);
   }
 
-  /** Finishes and closes the files. */
+  /** Calls `finish`, writes the tail hint and closes the files. */
   async close(): Promise<void> {
     if (this.#state.type === "closed") return;
     await this.finish();
-    // Never close a file under a write: its number might be another file's by then.
+    // Never close a file during a write, because its descriptor could be reused for another file.
     await this.#writeLoop;
     await this.#hintWrite;
     if (this.#state.type === "closing") {
       await this.#writeHint();
-      // Recovery does not depend on it.
+      // Ignore errors, because recovery does not depend on the trim.
       await this.#segments.trim().catch(() => undefined);
       this.#state = { type: "closed" };
     }
@@ -182,7 +189,10 @@ export class Wal {
     return this.#queue.splice(0, count);
   }
 
-  /** Makes the items durable, waiting for room as long as it takes. False: the log was closed or failed meanwhile. */
+  /**
+   * Makes the items durable, retrying while the disk is full. Returns false if the log failed or was closed on a full
+   * disk.
+   */
   async #store(items: readonly LogItem[]): Promise<boolean> {
     const bytes = items.reduce((sum, item) => sum + item.bytes, 0);
     if (bytes === 0) return true;
@@ -220,7 +230,7 @@ export class Wal {
     return false;
   }
 
-  /** Waits for the next try: a while, or until there is a spare segment, or the log is closed. */
+  /** Waits until the retry interval elapses, a spare segment is ready, or the log closes or fails. */
   #waitForRetry(): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#context.clock.after(retryMs, () => this.#wakeRetry?.());
@@ -265,7 +275,7 @@ export class Wal {
     try {
       await this.#context.tail.write(this.#segments.tail);
     } catch (error) {
-      // Only a hint: an older one does no harm. But a disk that fails in any other way fails for all.
+      // A stale hint is harmless, so a full disk is ignored. Any other disk error fails the log.
       if (!isFull(error)) this.fail(asError(error));
     }
   }

@@ -1,10 +1,10 @@
 import type { Disk } from "../../environment.ts";
 
-/** One trip to the disk reads this much. */
+/** Maximum size of one read call. */
 const stepBytes = 4 * 1024 * 1024;
 
 /**
- * All of a file, but never more than `limit` bytes of it. `reuse` is written into if it is large enough.
+ * Reads a whole file, up to `limit` bytes. Reads into `reuse` if that buffer is large enough.
  * @throws DiskError
  */
 export async function readWhole(disk: Disk, path: string, limit: number, reuse?: Buffer): Promise<Buffer> {

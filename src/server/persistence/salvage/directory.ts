@@ -23,18 +23,18 @@ const PAGE_BYTES = 4096;
 
 export interface SalvagedSegment {
   readonly path: string;
-  /** Null if it is damaged. */
+  /** Null if the header is damaged. */
   readonly header: SegmentHeader | null;
   readonly parts: readonly SegmentPart[];
 }
 
 export interface StoredSnapshot extends Position {
   readonly path: string;
-  /** Null if it is damaged. The position then comes from the file name. */
+  /** Null if the header is damaged. The position then comes from the file name. */
   readonly header: SnapshotHeader | null;
 }
 
-/** Every segment, oldest first. `durableBatch` is that of the tail hint, or 0. */
+/** Yields every segment, oldest first. `durableBatch` is the tail hint's batch number, or 0 if there is no hint. */
 export async function* salvageSegments(
   disk: Disk,
   directory: string,

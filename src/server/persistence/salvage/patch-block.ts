@@ -1,6 +1,6 @@
 /**
  * Restores a damaged snapshot block from another member's snapshot. Members take snapshots at different entries, so the
- * same records are at different offsets, and some of the differences are real. The block's checksum tells which
+ * same records are at different offsets, and some of the differences are real. The block's checksum shows which
  * difference is the damage.
  */
 
@@ -34,7 +34,7 @@ export function patchBlock(
   return null;
 }
 
-/** The offsets in `donor` at which the block would start for some piece of it to match, best supported first. */
+/** Returns the candidate offsets of the block in `donor`, ordered by how many of its pieces match there. */
 function alignments(block: Buffer, donor: Buffer, expectedAt: number): number[] {
   const matches = new Map([[expectedAt, 0]]);
   for (let at = 0; at + ANCHOR_BYTES <= block.length; at += ANCHOR_BYTES) {

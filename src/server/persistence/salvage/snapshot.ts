@@ -13,14 +13,14 @@ import {
 import { readExactly } from "../snapshot-reader.ts";
 import { patchBlock } from "./patch-block.ts";
 
-/** How far before and after a damaged block another snapshot is searched for its content: 4 MiB. */
+/** Number of blocks (4 MiB) on each side of a damaged block's offset that are searched in another snapshot. */
 const SEARCHED_BLOCKS = 64;
 
 interface Copy {
   readonly file: DiskFile;
   readonly headerBytes: number;
   readonly nonce: number;
-  /** Where the blocks end. */
+  /** File offset at which the blocks end. */
   readonly end: number;
 }
 
@@ -28,7 +28,7 @@ interface Copy {
  * Yields the content of the snapshot at `path`. Each block matches the checksum that this file stores for it, wherever
  * its bytes came from. Header and footer need not be intact, so the caller must check that the content is complete.
  * @param donors other snapshots of the cluster
- * @param replaced told the content offset of each block that was replaced
+ * @param replaced called with the content offset of each block that was replaced
  * @throws QuorateError DATA_CORRUPT if a block cannot be restored
  */
 export async function* salvageSnapshot(
@@ -86,7 +86,7 @@ function hasBlock({ headerBytes, end }: Copy, number: number): boolean {
   return blockOffset(headerBytes, number) + blockHeaderBytes < end;
 }
 
-/** With its header, unverified. */
+/** Reads a block, including its header, without verifying it. */
 function readBlock({ file, headerBytes, end }: Copy, number: number): Promise<Buffer> {
   const at = blockOffset(headerBytes, number);
   return readExactly(file, at, Math.min(blockHeaderBytes + blockBytes, end - at));

@@ -6,8 +6,8 @@ import { segmentHeaderBytes, segmentSeed } from "../segment.ts";
 import { readWhole } from "../whole-file.ts";
 
 /**
- * The newest engine states that can be proven behind a damaged place. A member that lost entries gets them back from
- * its peers, but a promise (a vote, a ballot) only it knows: it is never forgotten where it can still be read.
+ * Returns each group's newest engine state that can be verified after a damaged point in the log. Peers can restore
+ * lost entries, but only this member knows its own votes and ballots, so any that are still readable must be kept.
  */
 export async function salvageStates(
   disk: Disk,

@@ -1,9 +1,9 @@
 import type { Entry, SnapshotMeta, Write } from "../../consensus/engine.ts";
 
-/** What a group's log is after some write, by the words of the contract. */
+/** The expected state of a group's log after a write, according to the storage interface. */
 export interface LogImage {
   readonly base: { readonly index: number; readonly epoch: number };
-  /** Behind `base`, contiguous. */
+  /** The contiguous entries after `base`. */
   readonly entries: readonly Entry[];
   readonly state: string | null;
 }
@@ -14,7 +14,7 @@ export function lastOf(image: LogImage): { index: number; epoch: number } {
   return image.entries.at(-1) ?? image.base;
 }
 
-/** The rule of `Write.snapshot`. */
+/** Applies the rule documented at `Write.snapshot`. */
 function applySnapshot(image: LogImage, meta: { index: number; epoch: number }): LogImage {
   const base = { index: meta.index, epoch: meta.epoch };
   if (meta.index <= image.base.index) return image;
@@ -31,7 +31,7 @@ export function applyWrite(image: LogImage, write: Write): LogImage {
   return { ...next, entries: [...next.entries, ...write.entries], state };
 }
 
-/** The entries an image gives to a start with this snapshot. */
+/** Returns the entries that recovery should produce from this image and snapshot. */
 export function entriesAfter(image: LogImage, snapshot: SnapshotMeta | null): readonly Entry[] {
   const expected = snapshot === null ? image : applySnapshot(image, snapshot);
   return expected.entries.filter(({ index }) => index > (snapshot?.index ?? 0));

@@ -22,10 +22,10 @@ export const membership: SnapshotMeta["membership"] = {
   learnersNext: [],
 };
 
-/** A storage in use, and what it told so far. */
+/** An open storage and the events that it has emitted. */
 export interface OpenedStorage {
   readonly storage: Storage;
-  /** Highest write of each group that was told to be durable. */
+  /** The highest write number of each group that was reported as durable. */
   readonly durable: Map<GroupId, number>;
   readonly full: boolean[];
   readonly failures: Error[];
@@ -37,12 +37,12 @@ export interface OpenOptions {
   readonly identity?: StorageIdentity | null;
 }
 
-/** Operations take so little time that no timer is ever due because of them, but enough to overtake each other. */
+/** Disk latency: too short to make a timer fire, but enough for operations to complete out of order. */
 const LATENCY_MS = 0.001;
 
 /**
- * A simulated machine with one data directory, `data`. Its disk works by itself; other time passes only with `pass` and
- * `jump`.
+ * A simulated machine with one data directory, `data`. Disk operations complete automatically. Otherwise time advances
+ * only through `advance` and `jump`.
  */
 export class Machine {
   readonly disk: VirtualDisk;
@@ -51,9 +51,9 @@ export class Machine {
   readonly #timeline = new Timeline(settle);
   readonly #rate = new ClockRate(this.#timeline);
   readonly #random: SeededRandom;
-  /** Those that may be alive. */
+  /** The processes started since the last kill or crash. */
   #processes: VirtualProcess[] = [];
-  /** While the timeline runs, and whether it has to again. */
+  /** `#running` is set while the timeline runs. `#runAgain` requests another run after it. */
   #running: Promise<unknown> | null = null;
   #runAgain = false;
 
@@ -68,7 +68,7 @@ export class Machine {
     };
   }
 
-  /** What a new process on it has. */
+  /** Starts a process on the machine and returns its environment. */
   boot(): Pick<Environment, "clock" | "disk" | "random" | "logger"> {
     const process = new VirtualProcess(this.#timeline);
     this.#processes.push(process);
@@ -99,24 +99,24 @@ export class Machine {
     return { storage, durable, full, failures };
   }
 
-  /** `open`, or null if the machine crashed on the way. */
+  /** Like `open`, but returns null if the machine crashes before it completes. */
   openOrCrash(options: OpenOptions = {}): Promise<OpenedStorage | null> {
     return this.resultOrNull(this.open(options));
   }
 
-  /** kill -9: what was written is in the page cache, synced or not. */
+  /** Simulates `kill -9`. Written data stays in the page cache, whether or not it was synced. */
   kill(): void {
     for (const process of this.#processes) process.kill();
     this.#processes = [];
   }
 
-  /** Power is lost: no process on it hears of anything any more. */
+  /** Simulates a power failure: kills all processes, and may lose unsynced data. */
   crash(): void {
     this.kill();
     this.disk.crash();
   }
 
-  /** Lets everything that does not wait for a timer come to its end. */
+  /** Waits for all work that does not depend on a timer. */
   async settle(): Promise<void> {
     await nextIteration();
     while (this.#running !== null) {
@@ -125,20 +125,20 @@ export class Machine {
     }
   }
 
-  /** Lets time pass, with all that is due in it. */
+  /** Advances simulated time and runs the timers that become due. */
   async advance(ms: number): Promise<void> {
     await this.settle();
     this.#run(ms);
     await this.settle();
   }
 
-  /** Its clocks leap forward, in the middle of whatever the disk does. */
+  /** Moves the machine's clocks forward immediately, even while disk operations are in flight. */
   jump(ms: number): void {
     this.#rate.jump(ms);
     this.#scheduleRun();
   }
 
-  /** What a promise comes to, or null if it never does unless time passes. */
+  /** Returns the promise's result, or null if it cannot settle without time advancing. */
   resultOrNull<T>(promise: Promise<T>): Promise<T | null> {
     return Promise.race([promise, this.settle().then(() => null)]);
   }
@@ -147,7 +147,7 @@ export class Machine {
     return bufferOver(this.disk.contentOf(path));
   }
 
-  /** Changes a file on the medium itself. */
+  /** Modifies a file directly on the storage medium. */
   alter(path: string, change: (content: Buffer) => void): void {
     this.disk.alter(path, (content) => change(bufferOver(content)));
   }
@@ -166,7 +166,7 @@ export class Machine {
   }
 }
 
-/** Lets every promise that can go on do so. */
+/** Waits for one event-loop iteration, so that pending promise callbacks run. */
 function nextIteration(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
@@ -175,7 +175,7 @@ function bufferOver({ buffer, byteOffset, length }: Uint8Array): Buffer {
   return Buffer.from(buffer, byteOffset, length);
 }
 
-/** Entries as a test wants them, and writes with what is not said left out. */
+/** Creates a log entry with default data for tests. */
 export function entry(index: number, epoch: number, data: string | Uint8Array = `entry ${index} of ${epoch}`): Entry {
   return { index, epoch, kind: 1, data: Buffer.from(data) };
 }
