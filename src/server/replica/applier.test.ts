@@ -15,12 +15,15 @@ function metaAt(index: number): SnapshotMeta {
   return { index, epoch: 1, membership: emptyMembership };
 }
 
-/** An empty entry: all that matters here is where it stands. */
+/** Returns a no-op entry. Only its index matters in these tests. */
 function noop(index: number): Entry {
   return { index, epoch: 1, kind: EntryKind.noop, data: new Uint8Array(0) };
 }
 
-/** An applier behind an empty log; `publish` puts a snapshot on the disk whose key `k` holds the index. */
+/**
+ * Creates an applier with an empty state. `publish` writes a snapshot to disk in which the value of key `k` is the
+ * snapshot's index.
+ */
 function setup(isAwaited = false): {
   applier: Applier;
   publish: (index: number) => void;
@@ -57,7 +60,7 @@ function setup(isAwaited = false): {
   const publish = (index: number): void => {
     const keyspace = new Keyspace();
     keyspace.apply(encodeCommand(put("k", `${index}`)));
-    // The image writes all its chunks into one buffer.
+    // Copy each chunk, because `chunks` reuses one buffer.
     const chunks = Array.from(keyspace.freeze().chunks(1 << 16), (chunk) => new Uint8Array(chunk));
     disk.snapshot = { meta: metaAt(index), content: Buffer.concat(chunks) };
   };
@@ -67,7 +70,7 @@ function setup(isAwaited = false): {
 
 const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test("a snapshot replaces the state, and entries go on behind it", async () => {
+test("an installed snapshot replaces the state, and later entries are applied on top of it", async () => {
   const { applier, publish, value, installed, failures } = setup();
   publish(10);
   applier.install(metaAt(10));
@@ -78,11 +81,11 @@ test("a snapshot replaces the state, and entries go on behind it", async () => {
   assert.deepEqual([applier.index, value(), installed, failures], [11, "10", [10], []]);
 });
 
-test("a newer snapshot that arrives while one is installed takes its place, as soon as the engine knows of it", async () => {
+test("a newer snapshot that arrives during an installation is installed instead, once the engine knows its index", async () => {
   const { applier, publish, value, installed, failures } = setup();
   applier.install(metaAt(10));
   applier.committed([noop(11), noop(12)]);
-  // The one at 20 is on disk already; the engine has yet to hear of it.
+  // The snapshot at index 20 is already on disk, but the engine does not know about it yet.
   publish(20);
   applier.run();
   await nextIteration();
@@ -95,7 +98,7 @@ test("a newer snapshot that arrives while one is installed takes its place, as s
   assert.deepEqual([applier.index, value(), installed, failures], [21, "20", [20], []]);
 });
 
-test("a newer snapshot whose installation is asked for already is installed once", async () => {
+test("a newer snapshot whose installation is already queued is installed only once", async () => {
   const { applier, publish, value, installed, failures } = setup();
   publish(20);
   applier.install(metaAt(10));
@@ -108,7 +111,7 @@ test("a newer snapshot whose installation is asked for already is installed once
   assert.deepEqual([applier.index, value(), installed, failures], [21, "20", [20], []]);
 });
 
-test("a newer snapshot is also taken when the engine got there by the log", async () => {
+test("a newer snapshot is also installed if the engine reaches its index through the log", async () => {
   const { applier, publish, value, installed, failures } = setup();
   publish(12);
   applier.install(metaAt(10));
@@ -119,7 +122,7 @@ test("a newer snapshot is also taken when the engine got there by the log", asyn
   assert.deepEqual([applier.index, value(), installed, failures], [13, "12", [12], []]);
 });
 
-test("an older snapshot than the one to be installed is a failure", async () => {
+test("installation fails if the snapshot on disk is older than the requested one", async () => {
   const { applier, publish, failures } = setup();
   publish(9);
   applier.install(metaAt(10));
@@ -128,7 +131,7 @@ test("an older snapshot than the one to be installed is a failure", async () => 
   assert.match(String(failures[0]), /newest snapshot is at index 9, expected at least 10/);
 });
 
-test("what came of a batch is kept for who waits for it, and for nobody else", () => {
+test("command results are kept only if a caller is waiting for the batch", () => {
   const name = { proposer: 1n, boot: 1, sequence: 1 };
   const data = encodeBatch(name, [encodeCommand(put("k", "1")), encodeCommand(put("k", "2"))]);
   for (const isAwaited of [true, false]) {

@@ -1,6 +1,7 @@
 /**
- * Feeds committed entries to the keyspace, in order, in slices that leave the event loop free, and replaces the keyspace
- * when a snapshot from the leader is to be installed. It alone knows which index the keyspace stands at.
+ * Applies committed entries to the keyspace in order, in short slices that do not block the event loop. Also replaces
+ * the keyspace when a snapshot from the leader is installed. The applier is the only source of the keyspace's applied
+ * index.
  */
 
 import type { Clock } from "../../environment.ts";
@@ -13,34 +14,34 @@ import { type CommandResult, type Keyspace, KeyspaceLoader } from "../state-mach
 import { type BatchId, decodeBatch, entryWeight, MIN_COMMAND_WEIGHT } from "./batch.ts";
 import { ReplicaCounters } from "./counters.ts";
 
-/** One slice of applying ends after this long; the rest goes on in the next turn. */
+/** Time limit of one slice. The remaining entries are applied in the next event-loop iteration. */
 const SLICE_MS = 8;
 const LOAD_CHUNK_BYTES = 1 << 20;
 
 export interface ApplierEvents {
-  /** Somebody here wants to know what came of a batch. */
+  /** Returns true if a caller on this member may be waiting for the results of the batch. */
   isAwaited(batchId: BatchId): boolean;
   batchApplied(batchId: BatchId, results: readonly CommandResult[]): void;
-  /** After each entry, whatever it is. */
+  /** Called after each entry of any kind has been applied. */
   entryApplied(entry: Entry): void;
   membershipApplied(membership: Membership, context: Uint8Array): void;
   /** A member's name or addresses changed. */
   membersChanged(): void;
   leaseGranted(id: bigint, ttlSeconds: number): void;
   leaseRevoked(id: bigint): void;
-  /** History is about to go: watchers must be told of what they have not seen. */
+  /** Called before a compaction, so that watchers can receive pending events before the history is dropped. */
   compacting(): void;
   compacted(): void;
   installed(meta: SnapshotMeta): void;
   failed(error: unknown): void;
-  /** There is something to do again. */
+  /** Called when the applier can make progress again, to schedule another `run`. */
   wake(): void;
 }
 
-/** Stands for the result of a command that nobody here waits for. */
+/** Placeholder for the result of a command that no caller on this member is waiting for. */
 const NOT_AWAITED: CommandResult = { type: "done", revision: 0 };
 
-/** Where published snapshots are. */
+/** The storage from which published snapshots are read. */
 export type SnapshotSource = Pick<GroupStorage, "openSnapshot">;
 
 type WorkItem =
@@ -64,23 +65,23 @@ export class Applier {
   #queuedBytes = 0;
   #partialBatch: PartialBatch | null = null;
   #indexAtBoundary = 0;
-  /** When the last command ended. */
+  /** The time at which the last command finished. */
   #now = 0;
   readonly #sliceBytes: number;
   #installing = false;
-  /** A loaded snapshot that is newer than the one that was to be installed: it waits until the engine knows of it. */
+  /** A loaded snapshot that is newer than the requested one. It is held back until the engine has reached its index. */
   #newerSnapshot: LoadedSnapshot | null = null;
-  /** The highest index that the engine has given out, as an entry or a snapshot. */
+  /** The highest index received from the engine, as a committed entry or a snapshot. */
   #highestQueuedIndex: number;
   readonly #clock: Clock;
   readonly #storage: SnapshotSource;
-  /** Nothing is left of compacted history, as far as is known. */
+  /** True if no compacted history is known to remain in memory. */
   #isSwept = true;
   #compactedAt = 0;
   readonly #counters: ReplicaCounters;
   readonly #events: ApplierEvents;
 
-  /** `keyspace` is the state at `snapshot`, or empty. */
+  /** `keyspace` must hold the state at `snapshot`, or be empty if there is no snapshot. */
   constructor(options: {
     clock: Clock;
     storage: SnapshotSource;
@@ -88,7 +89,7 @@ export class Applier {
     snapshot: SnapshotMeta | null;
     events: ApplierEvents;
     counters?: ReplicaCounters;
-    /** As in `ReplicaOptions`. One slice applies about a quarter of it at most. */
+    /** See `ReplicaOptions.maxBacklogBytes`. One slice applies at most about a quarter of this amount. */
     maxBacklogBytes?: number;
   }) {
     this.#sliceBytes = (options.maxBacklogBytes ?? Number.POSITIVE_INFINITY) / 4;
@@ -107,7 +108,9 @@ export class Applier {
     return this.#keyspace;
   }
 
-  /** Advances only when a slice ends between entries, so that the keyspace matches each new value. */
+  /**
+   * The applied index. It advances only when a slice ends on an entry boundary, so the keyspace matches each new value.
+   */
   get index(): number {
     return this.isWithinEntry ? this.#indexAtBoundary : this.#index;
   }
@@ -117,12 +120,12 @@ export class Applier {
     return this.#epoch;
   }
 
-  /** Whether the keyspace includes only a part of an entry. No snapshot may be taken then. */
+  /** True while an entry is only partly applied. No snapshot may be taken in that state. */
   get isWithinEntry(): boolean {
     return this.#partialBatch !== null;
   }
 
-  /** What a snapshot taken now stands for. */
+  /** The metadata that a snapshot taken at this point would have. */
   get position(): SnapshotMeta {
     return { index: this.#index, epoch: this.#epoch, membership: this.#membership };
   }
@@ -140,13 +143,16 @@ export class Applier {
     this.#highestQueuedIndex = Math.max(this.#highestQueuedIndex, entries.at(-1)?.index ?? 0);
   }
 
-  /** The snapshot is on disk; it replaces the state when what was committed before is applied. */
+  /**
+   * Queues the installation of a snapshot that is on disk. It replaces the state once the entries queued before it are
+   * applied.
+   */
   install(meta: SnapshotMeta): void {
     this.#highestQueuedIndex = Math.max(this.#highestQueuedIndex, meta.index);
     this.#work.push({ type: "install", meta });
   }
 
-  /** Applies a slice; true: there is more to do now. */
+  /** Applies one slice. Returns true if more work is ready. */
   run(): boolean {
     if (this.#newerSnapshot !== null && this.#newerSnapshot.meta.index <= this.#highestQueuedIndex)
       this.#switchToSnapshot(this.#newerSnapshot);
@@ -169,7 +175,7 @@ export class Applier {
       if (this.isWithinEntry) break;
       this.#next++;
       this.#queuedBytes -= entryWeight(work.entry);
-      // Stopping after a resumed entry gives snapshots their chance, even if every entry is long.
+      // End the slice after a resumed entry, so that a snapshot can start even if every entry spans several slices.
       if (resumes || elapsed >= SLICE_MS || this.#queuedBytes <= leftAfterSlice) break;
     }
     this.#counters.onSample?.("applyBatch", elapsed);
@@ -183,12 +189,12 @@ export class Applier {
     return !this.#installing && this.#next < this.#work.length;
   }
 
-  /** Drops up to so many records of compacted history; true: there is more. */
+  /** Drops up to `records` records of compacted history. Returns true if more remain. */
   sweep(records: number): boolean {
     if (this.#isSwept) return false;
     const startedAt = this.#clock.now();
     const hasMore = this.#keyspace.sweep(records);
-    // What an image retains can be dropped when it is released.
+    // Records that a frozen keyspace retains can be dropped only after it is released.
     this.#isSwept = !hasMore && this.#keyspace.pinnedBytes === 0;
     const now = this.#clock.now();
     this.#counters.onSample?.("compactionPause", now - startedAt);
@@ -230,12 +236,12 @@ export class Applier {
     this.#events.entryApplied(entry);
   }
 
-  /** Continues the entry's batch until it ends or the slice does. */
+  /** Applies the entry's remaining commands until the batch is complete or the slice ends. */
   #applyCommands(entry: Entry, deadline: number): PartialBatch {
     const { batchId, commands } = this.#partialBatch ?? decodeBatch(entry.data);
     const results = this.#partialBatch?.results ?? [];
-    // Results can have all keys in them. Kept for a whole batch where nobody asked, as when a member starts, they
-    // could take more memory than there is, at each start.
+    // A single result can contain every key. Keeping the results of a whole batch that no caller is waiting for, as
+    // during log replay, could exhaust memory on every start.
     const isAwaited = this.#events.isAwaited(batchId);
     const end = Math.min(commands.length, results.length + this.#sliceBytes / MIN_COMMAND_WEIGHT);
     this.#now = this.#clock.now();
@@ -282,7 +288,8 @@ export class Applier {
     this.#counters.installingSnapshot = true;
     loadSnapshot(this.#storage, meta.index).then(
       (loaded) => {
-        // A newer one may have arrived meanwhile. The engine must not hear that it is applied before it knows of it.
+        // A newer snapshot may have arrived in the meantime. It must not be reported as applied before the engine knows
+        // its index.
         if (loaded.meta.index > this.#highestQueuedIndex) this.#newerSnapshot = loaded;
         else this.#switchToSnapshot(loaded);
         this.#events.wake();
@@ -300,7 +307,7 @@ export class Applier {
     this.#index = meta.index;
     this.#epoch = meta.epoch;
     this.#membership = meta.membership;
-    // What it covers is done.
+    // Discard the queued work that the snapshot covers.
     this.#work = this.#work.slice(this.#next).filter((work) => indexOf(work) > meta.index);
     this.#next = 0;
     this.#queuedBytes = this.#work.reduce(
@@ -320,7 +327,7 @@ function indexOf(work: WorkItem): number {
   return work.type === "entry" ? work.entry.index : work.meta.index;
 }
 
-/** Reads the published snapshot at `meta`, which is the newest, back into a keyspace. */
+/** Loads the snapshot described by `meta`, which must be the newest published one, into a new keyspace. */
 export async function loadKeyspace(storage: SnapshotSource, meta: SnapshotMeta): Promise<Keyspace> {
   const loaded = await loadSnapshot(storage, meta.index);
   const found = loaded.meta.index;
@@ -329,7 +336,7 @@ export async function loadKeyspace(storage: SnapshotSource, meta: SnapshotMeta):
   return loaded.keyspace;
 }
 
-/** Reads the newest published snapshot, of at least `index`, back into a keyspace. */
+/** Loads the newest published snapshot into a new keyspace. Throws if there is none or its index is below `index`. */
 async function loadSnapshot(storage: SnapshotSource, index: number): Promise<LoadedSnapshot> {
   const reader = await storage.openSnapshot();
   if (reader === null) throw new InvariantViolation(`the snapshot at index ${index} is not on disk any more`);

@@ -6,7 +6,7 @@ import { put, TestCluster } from "./testing/replica-cluster.ts";
 const THREE = [1n, 2n, 3n];
 const MIB = 1024 ** 2;
 
-test("at ten times the disks' bandwidth the leader stays, the excess is rejected, and history is compacted", async () => {
+test("under writes at ten times the disk bandwidth, the leader keeps its leadership, excess writes are rejected and history is compacted", async () => {
   const limits = { maxPendingBytes: 12 * MIB, maxBacklogBytes: MIB, historyBudgetBytes: MIB };
   const cluster = await TestCluster.bootstrap(THREE, limits);
   const leader = cluster.replica(await cluster.leader());
@@ -45,7 +45,7 @@ test("a burst of short commands is applied in order, a few in each event-loop it
   assert.ok(results.every(([result], i) => result?.revision === first + i));
 });
 
-test("no snapshot contains a part of an entry, and slow commands end a slice", async (t) => {
+test("no snapshot contains a partly applied entry, and slow commands end a slice", async (t) => {
   const cluster = await TestCluster.bootstrap(THREE, { snapshotEntries: 1 });
   const leader = await cluster.leader();
   const lagging = leader === 1n ? 2n : 1n;
@@ -81,7 +81,7 @@ test("a backlog in the applier stops proposals and acknowledgements, but not vot
   assert.deepEqual([backpressure.allowance, backpressure.lastAcknowledgeableWrite(true)], [10, 2]);
 });
 
-test("a member that catches up is sent a few messages at a time, and acknowledges all of them", async () => {
+test("a member that is catching up receives a few messages at a time, and acknowledges all of them", async () => {
   const cluster = await TestCluster.bootstrap(THREE, { maxBacklogBytes: MIB });
   const leader = await cluster.leader();
   const lagging = leader === 1n ? 2n : 1n;

@@ -1,6 +1,6 @@
 /**
  * Keeps the log from growing faster than this member can store and apply it. A leader stops proposing, so commands wait
- * in the intake, which rejects them when it is full. A follower delays its acknowledgements, which closes the leader's
+ * in the proposer, which rejects them when it is full. A follower delays its acknowledgements, which closes the leader's
  * replication window. Without this, a long write queue would also look like a stalled disk, and the leader would resign.
  */
 import type { Write } from "../consensus/engine.ts";
@@ -47,7 +47,10 @@ export class Backpressure {
     }
   }
 
-  /** Returns the last durable write that peers may be told of. An election never waits for the applier. */
+  /**
+   * Returns the number of the last durable write that may be acknowledged to peers. Without a leader, the applier's
+   * backlog is ignored, so it never delays an election.
+   */
   lastAcknowledgeableWrite(hasLeader: boolean): number {
     if (!hasLeader || this.#applier.backlogBytes <= this.#limitBytes) this.#acknowledged = this.#durable;
     return this.#acknowledged;

@@ -10,7 +10,7 @@ const names = fc.record({
 });
 const commands = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 10 });
 
-test("a batch comes back as it was", () => {
+test("a batch round-trips through encoding and decoding", () => {
   fc.assert(
     fc.property(names, commands, (name, list) => {
       assert.deepEqual(decodeBatch(encodeBatch(name, list)), { batchId: { ...name }, commands: list });
@@ -18,7 +18,7 @@ test("a batch comes back as it was", () => {
   );
 });
 
-test("a cut or lengthened batch is refused, never read past its end", () => {
+test("decoding a truncated batch or one with trailing bytes throws a RangeError", () => {
   fc.assert(
     fc.property(names, commands, fc.nat(), (name, list, cut) => {
       const bytes = encodeBatch(name, list);
@@ -28,14 +28,14 @@ test("a cut or lengthened batch is refused, never read past its end", () => {
   );
 });
 
-test("a forwarded batch names the epoch it is meant for", () => {
+test("a forwarded batch carries its target epoch", () => {
   const name = { proposer: 7n, boot: 9, sequence: 2 ** 32 + 3 };
   const batch = encodeBatch(name, [Uint8Array.of(1, 2, 3)]);
   const payload = Buffer.concat([encodeForwardHeader(2 ** 40, name), batch]);
   assert.deepEqual(decodeForward(payload), { epoch: 2 ** 40, boot: 9, sequence: 2 ** 32 + 3, batch });
 });
 
-test("garbage from a peer is no forwarded batch, and no error", () => {
+test("decodeForward returns null for random bytes instead of throwing", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 80 }), (payload) => {
       assert.equal(decodeForward(payload), null);

@@ -1,12 +1,12 @@
 /**
- * What a command entry carries: all commands that one replica proposed in one turn.
+ * The payload of a command entry: the commands that one replica proposed in one event-loop iteration.
  *
  *     u8 format (1) | u8 0 | u16 sequence, high part | u32 boot | u64 proposer | u32 sequence, low part | u32 count
  *     count × ( u32 length | command )
  *
- * Numbers are little endian. (proposer, boot, sequence) names the batch, so that the replica that waits for it knows it
- * when it comes back through the log; boot is drawn at each start, so that a restarted member never takes an old batch
- * for its own.
+ * Numbers are little endian. (proposer, boot, sequence) identifies the batch, so that the proposing replica recognizes
+ * it when it is applied. `boot` is a random number chosen at each start, so that a restarted member does not mistake a
+ * batch from before the restart for a current one.
  */
 import type { MemberId } from "../../environment.ts";
 import { allocate } from "../../shared/wire/allocate.ts";
@@ -16,9 +16,9 @@ import { type Entry, EntryKind } from "../consensus/engine.ts";
 const HEADER_BYTES = 24;
 const FORMAT = 1;
 
-/** The most bytes of commands in one batch, unless a single command is larger. */
+/** Maximum size of the commands in one batch, in bytes. A single larger command gets a batch of its own. */
 export const MAX_BATCH_BYTES: number = 1 << 20;
-/** A short command can be slow to apply. */
+/** Minimum bytes that a command counts for backpressure, because even a short command can be slow to apply. */
 export const MIN_COMMAND_WEIGHT = 2048;
 
 const LOW_BITS = 2 ** 32;
@@ -26,7 +26,7 @@ const LOW_BITS = 2 ** 32;
 export interface BatchId {
   readonly proposer: MemberId;
   readonly boot: number;
-  /** Below 2^48: enough for 890 years at ten thousand turns a second. */
+  /** Less than 2^48, which lasts 890 years at 10,000 batches per second. */
   readonly sequence: number;
 }
 
@@ -35,7 +35,10 @@ export function sizeInBatch(command: Uint8Array): number {
   return 4 + command.length;
 }
 
-/** The bytes that a batch counts for backpressure. The minimum per command also bounds the number of commands. */
+/**
+ * Returns the size of a batch for backpressure, in bytes. The minimum weight per command also bounds the number of
+ * commands.
+ */
 export function batchWeight(batch: Uint8Array): number {
   const count = (batch[20] ?? 0) | ((batch[21] ?? 0) << 8) | ((batch[22] ?? 0) << 16);
   return Math.max(batch.length, count * MIN_COMMAND_WEIGHT);
@@ -65,7 +68,7 @@ export function encodeBatch(batchId: BatchId, commands: readonly Uint8Array[]): 
   return markImmutable(bytes);
 }
 
-/** @throws RangeError if the bytes are no batch: the log is then not ours to read. */
+/** @throws RangeError if the bytes are not a valid batch, which means that this version cannot read the log. */
 export function decodeBatch(bytes: Uint8Array): { batchId: BatchId; commands: Uint8Array[] } {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length < HEADER_BYTES || view.getUint8(0) !== FORMAT) {
@@ -90,7 +93,7 @@ export function decodeBatch(bytes: Uint8Array): { batchId: BatchId; commands: Ui
   return { batchId, commands };
 }
 
-/** A forwarded batch on its way to the leader of an epoch: u64 epoch | u32 boot | u64 sequence, then the batch. */
+/** A batch forwarded to the leader of an epoch starts with this header: u64 epoch | u32 boot | u64 sequence. */
 const FORWARD_HEADER_BYTES = 20;
 
 export interface ForwardedBatch {
@@ -109,7 +112,7 @@ export function encodeForwardHeader(epoch: number, batchId: BatchId): Uint8Array
   return bytes;
 }
 
-/** Null if the bytes are no forwarded batch. */
+/** Returns null if the payload is not a valid forwarded batch. */
 export function decodeForward(payload: Uint8Array): ForwardedBatch | null {
   if (payload.length < FORWARD_HEADER_BYTES + HEADER_BYTES) return null;
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);

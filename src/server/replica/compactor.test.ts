@@ -5,7 +5,7 @@ import { decodeCommand } from "../state-machine/command.ts";
 import { Driver } from "../state-machine/testing/driver.ts";
 import { Compactor } from "./compactor.ts";
 
-test("a quota that is used up is said in the log, once, and so is room again", () => {
+test("reaching the quota and dropping below it again are each logged once", () => {
   const driver = new Driver();
   const messages: string[] = [];
   const log = (_fields: unknown, message: string): void => void messages.push(message);

@@ -1,6 +1,6 @@
 /**
- * What a leader does for the keyspace now and then: compacts history that is over its budget or its age, and takes the
- * NOSPACE alarm back when there is room again, so that nobody has to perform a ritual to get writes going.
+ * Periodic keyspace maintenance on the leader. Compacts history that exceeds its size budget or retention, and clears
+ * the NOSPACE alarm once live data is below the quota again, so that writes resume without operator action.
  */
 import type { Logger } from "../../environment.ts";
 import { AlarmType } from "../state-machine/alarms.ts";
@@ -16,7 +16,7 @@ export type AutoCompaction =
   | { readonly mode: "revision"; readonly retention: number };
 
 export interface CompactorOptions {
-  /** Bytes of old versions to keep at most; 0: no budget. */
+  /** Maximum bytes of old versions to keep. 0 means no limit. */
   readonly historyBudgetBytes: number;
   readonly autoCompaction: AutoCompaction;
   readonly quotaBytes: number;
@@ -24,9 +24,9 @@ export interface CompactorOptions {
   readonly keyReserveBytes?: number;
 }
 
-/** The alarm goes when live data is below this part of the quota. */
+/** The NOSPACE alarm is cleared when live data falls below this fraction of the quota. */
 const ALARM_CLEAR_FRACTION = 0.95;
-/** How many samples of (time, revision) a periodic retention is divided into. */
+/** Number of (time, revision) samples taken per retention period in periodic mode. */
 const SAMPLES_PER_RETENTION = 10;
 const REVISION_MODE_INTERVAL_MS = 300_000;
 const CHECK_INTERVAL_MS = 1_000;
@@ -35,7 +35,7 @@ export class Compactor {
   readonly #options: CompactorOptions;
   readonly #propose: (command: Uint8Array) => void;
   readonly #logger: Logger;
-  /** That the quota is used up was said. */
+  /** True if the warning that the quota is reached has been logged, and the condition has not cleared since. */
   #loggedQuotaReached = false;
   /** Oldest first. */
   #samples: { at: number; revision: number }[] = [];
@@ -49,10 +49,12 @@ export class Compactor {
     this.#logger = logger;
   }
 
-  /** On the leader; it does something about once a second, and as soon as history exceeds its budget. */
+  /**
+   * Called on the leader. Checks retention and the quota about once per second, and the history budget on every tick.
+   */
   tick(now: number, keyspace: Keyspace): void {
     if (now < this.#dueAt) {
-      // One second of writes can be many times the budget.
+      // Do not wait for the interval, because one second of writes can be many times the budget.
       if (this.#proposedRevision <= keyspace.compactRevision)
         this.#compactTo(this.#targetForBudget(keyspace), keyspace);
       return;
@@ -65,7 +67,9 @@ export class Compactor {
     this.#checkQuota(keyspace);
   }
 
-  /** This member does not lead any more: what it sampled is not its to act on later. */
+  /**
+   * Called when this member loses leadership. Discards the samples, so that it does not act on them if it leads again.
+   */
   demote(): void {
     this.#samples = [];
     this.#proposedRevision = -1;
@@ -88,7 +92,7 @@ export class Compactor {
     else this.#logger.info({ liveBytes, quotaBytes }, "live data is below the quota again: accepting writes");
   }
 
-  /** -1 if history is within its budget. */
+  /** Returns the revision to compact to, or -1 if history is within its budget. */
   #targetForBudget(keyspace: Keyspace): number {
     const budget = this.#options.historyBudgetBytes;
     return (budget > 0 ? keyspace.compactionTarget(budget) : null) ?? -1;

@@ -1,4 +1,4 @@
-/** What a replica measures. `member/server-metrics.ts` exports it to Prometheus. */
+/** A replica's metrics. `member/server-metrics.ts` exports them to Prometheus. */
 import type { MemberId } from "../../environment.ts";
 
 /** Measurements whose distribution matters. Durations in milliseconds, except `leaseTtl`, which is in seconds. */
@@ -33,7 +33,9 @@ export class ReplicaCounters {
   readIndexesFailed = 0;
   leasesGranted = 0;
   leasesRenewed = 0;
-  /** Batches of renewals that a follower's endorsement confirmed, without a heartbeat round. */
+  /**
+   * Renewal batches for which the forwarding follower confirmed the leadership, so that no heartbeat round was needed.
+   */
   endorsedRenewalBatches = 0;
   leasesRevoked = 0;
   leasesExpired = 0;

@@ -22,7 +22,7 @@ function engineWith(applied: number, entries: readonly Entry[]): Pick<Engine, "s
   };
 }
 
-test("a voter whose addition is in the log is named, in a cluster of any size, before the log says it is committed", () => {
+test("a voter whose addition is in the log but not applied is listed, for any cluster size", () => {
   for (const size of [1, 2, 3, 4, 5]) {
     const applied = new Members();
     const old = Array.from({ length: size }, (_, n) => member(BigInt(n + 1)));
@@ -34,7 +34,7 @@ test("a voter whose addition is in the log is named, in a cluster of any size, b
   }
 });
 
-test("a member whose removal is not applied is still named: it may be needed for the commit", () => {
+test("a member whose removal is not applied is still listed, because the commit may need it", () => {
   const applied = new Members();
   applied.restore(member(1n));
   applied.restore(member(2n));

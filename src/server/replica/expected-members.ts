@@ -1,11 +1,11 @@
 /**
- * Who the members are, for an operator and for one that wants to join: those of the applied log, and those whose addition
- * stands in the log behind it.
+ * Returns the member list that operators and joining members see: the applied members, plus those whose addition is in
+ * the log but not applied yet.
  *
- * A change of members is in force as soon as it is appended, so nobody may be able to find out that it is committed
- * without the new voter: the second of two is needed for the commit itself; and of four voters of which the leader has
- * just died, the two that hold the entry elect nobody unless the new one votes. If the entry is lost instead, its member
- * has joined nothing, and its vote counts nowhere.
+ * A membership change takes effect as soon as it is appended, so the cluster may need the new voter to establish that
+ * the change is committed. In a cluster growing from one voter to two, the commit itself needs the new voter. With four
+ * voters whose leader has just crashed, the two that hold the entry cannot elect a leader without the new voter. If the
+ * entry is lost instead, the new member is not part of any configuration and its vote is not counted.
  */
 import type { Engine, Entry } from "../consensus/engine.ts";
 import type { Member, MemberRegistry } from "../state-machine/members.ts";

@@ -1,19 +1,26 @@
 /**
- * A follower that forwards lease renewals states its epoch. Since the clients sent those renewals first, this is as good as
- * its response to a heartbeat round, and with three voters the leader needs no round.
+ * A follower includes its epoch when it forwards lease renewals. The clients sent those renewals earlier, so the epoch
+ * is equivalent to the follower's response to a heartbeat round. With three voters, the leader can therefore skip the
+ * round.
  *
- * A later leader needs the vote of this follower or of the leader. Neither had given it when the clients sent the
- * renewals, so a later leader starts its countdown after that moment.
+ * A later leader needs the vote of this follower or of the current leader. Neither had cast that vote when the clients
+ * sent the renewals, so a later leader starts counting down the leases after that moment.
  */
 import type { MemberId } from "../../environment.ts";
 import type { Status } from "../consensus/engine.ts";
 
-/** The epoch that a follower vouches for; 0 if it may have forgotten a vote. */
+/**
+ * Returns the epoch that this member can confirm to the leader, or 0 if it is not a follower or may have lost a vote
+ * from its disk.
+ */
 export function confirmableEpoch({ role, untrusted, epoch }: Status): number {
   return role === "follower" && !untrusted ? epoch : 0;
 }
 
-/** Whether an endorsement gives this member what a linearizable read would: a quorum, and all committed entries applied. */
+/**
+ * Returns true if the epoch sent by follower `from` gives this member the guarantees of a linearizable read: a quorum
+ * confirms its leadership, and all committed entries are applied.
+ */
 export function confirmsLeadership(status: Status, from: MemberId, epoch: unknown): boolean {
   if (status.role !== "leader" || status.epoch !== epoch || !status.settled || status.applied < status.commit)
     return false;

@@ -1,5 +1,5 @@
 /**
- * What a replica is to those above it (server, store): the only way to a group's keyspace.
+ * The interface of a replica to the layers above it (server, store). All access to a group's keyspace goes through it.
  */
 
 import type { ClusterId, MemberId } from "../../environment.ts";
@@ -12,7 +12,7 @@ import type { Member } from "../state-machine/members.ts";
 import type { WatchHub } from "../state-machine/watch-hub.ts";
 import type { ReplicaCounters } from "./counters.ts";
 
-/** A change of the cluster's members, as an operator asks for it. */
+/** A membership change as requested by an operator. */
 export type MemberChange =
   | { readonly type: "add"; readonly peerUrls: readonly string[]; readonly learner: boolean }
   | { readonly type: "remove"; readonly id: MemberId }
@@ -25,60 +25,81 @@ export interface MemberChanged {
 
 export interface ReplicaStatus {
   readonly engine: Status;
-  /** Bytes of live data (keys and newest values), of history kept for old revisions, and on disk. */
+  /**
+   * Sizes in bytes of live data (keys and their latest values), of the history of old revisions, and of the files on
+   * disk.
+   */
   readonly liveBytes: number;
   readonly historyBytes: number;
   readonly diskBytes: number;
   readonly quotaBytes: number;
   readonly diskFull: boolean;
-  /** Commands proposed here and not answered yet. */
+  /** Number of commands proposed on this member that have no result yet. */
   readonly pending: number;
-  /** Milliseconds since this replica last knew of a leader; 0 while it knows one. */
+  /** Milliseconds since this replica last had a known leader, or 0 while it has one. */
   readonly leaderlessMs: number;
-  /** Members this one has a working link to, without itself. */
+  /** The other members to which this member has a working connection. */
   readonly connected: readonly MemberId[];
 }
 
-/** How long a call waits for a decision before it is answered `request timed out` (its outcome is then unknown). */
+/** `timeoutMs` limits how long a call waits before it fails with `request timed out`. Its outcome is then unknown. */
 export interface CallOptions {
   readonly timeoutMs?: number;
 }
 
 export interface ProposeOptions extends CallOptions {
-  /** Refuse the command, with `leader changed`, rather than carry it out in another epoch. */
+  /** Execute the command only in this epoch. In any other epoch it fails with `leader changed`. */
   readonly onlyInEpoch?: number;
-  /** What the command did, if it is applied here after `done` was told of a time-out. Not promised after a snapshot. */
+  /**
+   * Receives the result if the command is applied on this member after `done` has reported a timeout. May not be called
+   * if a snapshot is installed in between.
+   */
   readonly late?: (result: CommandResult) => void;
 }
 
 export interface Replica {
   readonly memberId: MemberId;
   readonly clusterId: ClusterId;
-  /** The applied state. A new object after a snapshot from the leader was installed: never keep it across turns. */
+  /**
+   * The applied state. Installing a snapshot from the leader replaces the object, so do not keep a reference across
+   * event-loop iterations.
+   */
   readonly keyspace: Keyspace;
-  /** Who may do what: the keyspace's, or newer, while that catches up behind a start. Never keep it across turns. */
+  /**
+   * Users, roles and permissions. Normally the keyspace's registry, but a newer one while the keyspace is catching up
+   * after a start. Do not keep a reference across event-loop iterations.
+   */
   readonly auth: AuthRegistry;
-  /** Lives as long as the replica. */
+  /** Remains the same object for the lifetime of the replica. */
   readonly watches: WatchHub;
   readonly counters: ReplicaCounters;
   status(): ReplicaStatus;
   /**
-   * Replicates one encoded command (`server/state-machine/command.ts`) and answers with what it did, once durable on a quorum and
-   * applied here. On a follower it goes through the leader. Failures are results of type "error"; only after a time-out
-   * (`TIMEOUT…`) may the command still take effect. `done` is called exactly once, in a later turn.
+   * Replicates one encoded command (`server/state-machine/command.ts`) and passes its result to `done` once it is
+   * durable on a quorum and applied on this member. A follower forwards the command to the leader. Failures are results
+   * of type "error". A failed command can still take effect only if the error is a timeout (`TIMEOUT…`). `done` is
+   * called exactly once, in a later event-loop iteration.
    */
   propose(command: Uint8Array, done: (result: CommandResult) => void, options?: ProposeOptions): void;
   /** Calls back when this replica has applied everything that was committed when the call was made. */
   linearize(done: (error: QuorateError | null) => void, options?: CallOptions): void;
-  /** Renews a lease at the leader: seconds to live, or 0 for one that is unknown or expired. */
+  /** Renews a lease on the leader. Resolves to the TTL in seconds, or 0 if the lease is unknown or expired. */
   renewLease(id: LeaseId): Promise<number>;
-  /** Seconds to live, as the leader knows it; null: unknown or expired. */
+  /**
+   * Resolves to the granted and remaining TTL in seconds according to the leader, or null if the lease is unknown or
+   * expired.
+   */
   leaseTimeToLive(id: LeaseId): Promise<{ readonly grantedTtl: number; readonly ttl: number } | null>;
   changeMembership(change: MemberChange): Promise<MemberChanged>;
-  /** Who takes part as far as this member's log goes: also those whose addition is not applied yet. Sorted by id. */
+  /**
+   * Returns the members according to this member's log, sorted by ID. Includes those whose addition is not applied yet.
+   */
   expectedMembers(): readonly Member[];
-  /** Resolves when `to` leads (0n: whoever is best). Only on the leader. */
+  /**
+   * Transfers leadership to `to`, or to the best candidate if `to` is 0n. Resolves when another member has become
+   * leader. Must be called on the leader.
+   */
   transferLeadership(to: MemberId): Promise<void>;
-  /** Called after leader, role, epoch or membership changed. Returns the way to stop. */
+  /** Registers a listener for changes of leader, role, epoch or membership. Returns a function that removes it. */
   onStatusChange(listener: () => void): () => void;
 }

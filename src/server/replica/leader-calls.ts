@@ -1,6 +1,6 @@
 /**
- * Calls that only a leader can answer, made on any member: by itself if it leads, else by asking the leader
- * (`leader-handlers.ts` is the other end).
+ * Calls that only the leader can serve, available on every member. The leader executes them locally, and other members
+ * forward them to it. `leader-handlers.ts` is the receiving side.
  */
 
 import type { Clock, MemberId } from "../../environment.ts";
@@ -18,7 +18,7 @@ import { Operation, type PeerRpc } from "./peer-rpc.ts";
 import type { Reconfiguration } from "./reconfigurations.ts";
 import { RenewalBatcher } from "./renewal-batcher.ts";
 
-/** A question that may be asked twice is asked again, of the next leader, after one of these answers. */
+/** Error codes after which an idempotent request is retried, possibly on a new leader. */
 const RETRYABLE_CODES: ReadonlySet<string> = new Set([
   "NOT_LEADER",
   "NO_LEADER",
@@ -40,7 +40,7 @@ export interface LeaderCallPorts {
   readonly reconfigure: (plan: () => Reconfiguration, done: (error: QuorateError | null) => void) => void;
   readonly strictReconfigCheck: boolean;
   readonly maxLearners?: number | undefined;
-  /** How long a call may take, with all that is asked again. */
+  /** Time limit of a call, including all retries. */
   readonly timeoutMs: number;
 }
 
@@ -64,7 +64,7 @@ export class LeaderCalls {
     return isBatched ? this.#renewals.renew(id) : this.renewUnbatched(id);
   }
 
-  /** Serves a follower's batch: see `Leasing.renewAll`. */
+  /** Handles a batch of renewals forwarded by a follower. See `Leasing.renewAll`. */
   renewForwarded(ids: readonly LeaseId[], from: MemberId, epoch: unknown): Promise<(number | null)[]> {
     return this.#renewAsLeader(ids, confirmsLeadership(this.#ports.status(), from, epoch));
   }
@@ -88,7 +88,7 @@ export class LeaderCalls {
         deadline,
       );
     } catch (error) {
-      // An older leader misses `id`, and rejects the request without side effects.
+      // An older leader requires the `id` field, and rejects the request without side effects.
       if (!(error instanceof QuorateError) || error.code !== "MALFORMED_REQUEST") throw error;
       this.#unbatchedEpoch = this.#ports.status().epoch;
     }
@@ -125,13 +125,13 @@ export class LeaderCalls {
     );
   }
 
-  /** Asked once: a change whose fate is unknown must not be made twice. */
+  /** Never retried, because a change with an unknown outcome could be applied twice. */
   async changeMembership(change: MemberChange): Promise<MemberChanged> {
     if (this.#ports.stopped()) throw etcdErrors.serverStopped();
     if (this.isLeader) return await this.#changeAsLeader(change);
     const args = change.type === "add" ? change : { type: change.type, id: change.id.toString() };
     const id = BigInt(String(await this.#callLeader(Operation.changeMembership, args)));
-    // What the leader has applied, this member must have too before it answers.
+    // Wait until this member has applied the change too, so that the returned member list includes it.
     await new Promise<void>((resolve, reject) => {
       this.#ports.linearize((error) => (error === null ? resolve() : reject(error)));
     });

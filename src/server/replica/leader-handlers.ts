@@ -1,5 +1,6 @@
 /**
- * The questions a leader answers for other members, with their arguments checked: they come from the network.
+ * Handlers for the requests that other members send to the leader. Arguments come from the network, so they are
+ * validated.
  */
 import type { MemberId } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -8,9 +9,9 @@ import type { MemberChange } from "./interface.ts";
 import type { LeaderCalls } from "./leader-calls.ts";
 import { Operation, type RpcHandler } from "./peer-rpc.ts";
 
-/** @param calls is not called before the first request */
+/** @param calls is evaluated lazily, not before the first request */
 export function leaderHandlers(calls: () => LeaderCalls): ReadonlyMap<number, RpcHandler> {
-  /** A question is passed on once only: a member that does not lead says so. */
+  /** A request is forwarded at most once: a member that is not the leader rejects it with NOT_LEADER. */
   const asLeader =
     (handler: (args: Record<string, unknown>, from: MemberId) => Promise<unknown>): RpcHandler =>
     (args, from) => {

@@ -1,7 +1,10 @@
 import type { Clock, MemberId } from "../../environment.ts";
 import type { Status } from "../consensus/engine.ts";
 
-/** What a replica remembers of its engine's status from one change to the next, and who wants to hear of changes. */
+/**
+ * Tracks the last known leader and whether the engine trusts its disk, in order to detect changes in the engine's
+ * status. Also holds the status listeners.
+ */
 export class LeaderTracker {
   readonly #clock: Clock;
   readonly #listeners = new Set<() => void>();
@@ -19,12 +22,15 @@ export class LeaderTracker {
     return this.#leader !== 0n;
   }
 
-  /** For how long no leader is known, ms. */
+  /** Milliseconds since a leader was last known, or 0 while one is known. */
   get leaderlessMs(): number {
     return this.hasLeader ? 0 : this.#clock.now() - this.#leaderlessSince;
   }
 
-  /** Whether somebody else leads now, or nobody does. */
+  /**
+   * Records the current leader. Returns true if it differs from the previous one, including a change to or from no
+   * leader.
+   */
   leaderChanged({ leader }: Status): boolean {
     if (leader === this.#leader) return false;
     if (leader === 0n) this.#leaderlessSince = this.#clock.now();
@@ -32,14 +38,14 @@ export class LeaderTracker {
     return true;
   }
 
-  /** Whether the engine trusts since now what this member has on disk. */
+  /** Returns true once, when the engine first trusts the data on this member's disk after an untrusted start. */
   becameTrusted({ untrusted }: Status): boolean {
     if (!this.#isUntrusted || untrusted) return false;
     this.#isUntrusted = false;
     return true;
   }
 
-  /** @returns what ends it */
+  /** Registers a status listener. Returns a function that removes it. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

@@ -26,7 +26,7 @@ function setupLeader() {
   return { state, leasing };
 }
 
-test("a leader revokes what expired, in its own epoch", () => {
+test("a leader proposes the revocation of an expired lease in its own epoch", () => {
   const { state, leasing } = setupLeader();
   state.now = 1_999;
   leasing.tick();
@@ -36,9 +36,10 @@ test("a leader revokes what expired, in its own epoch", () => {
   assert.deepEqual(state.proposed, [{ command: "leaseRevoke", epoch: 5 }]);
 });
 
-// The simulator's seed 192: a process stood still, its successor renewed the lease, and when it went on it took a tick
-// after its engine had heard of the new epoch and before the replica had. Its order, named after that epoch, was obeyed.
-test("whose engine is deposed gives no orders and renews nothing, also before it is told so", async () => {
+// Found by simulator seed 192. The leader's process was paused, and its successor renewed the lease. On resuming, the
+// old leader ran a tick after its engine had learned of the new epoch but before the replica had. It proposed the
+// revocation in the new epoch, so it was applied.
+test("once the engine has stepped down, no lease is revoked or renewed, even before demote is called", async () => {
   const { state, leasing } = setupLeader();
   state.now = 60_000;
   state.leaderEpoch = 0;
@@ -48,7 +49,7 @@ test("whose engine is deposed gives no orders and renews nothing, also before it
   await assert.rejects(leasing.renew(7n), { code: "NOT_LEADER" });
 });
 
-test("who leads again counts anew, without having been told of the time between", () => {
+test("a leader promoted in a new epoch restarts the countdown, even if demote was not called in between", () => {
   const { state, leasing } = setupLeader();
   state.now = 1_500;
   state.leaderEpoch = 9;

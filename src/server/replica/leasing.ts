@@ -1,9 +1,9 @@
 /**
- * Leases as time sees them: only the leader counts down; it proposes the revocation of what expired, and checkpoints
- * what is left of long leases, so that a new leader does not start them over.
+ * Lease expiry. Only the leader counts down TTLs. It proposes the revocation of expired leases, and checkpoints the
+ * remaining TTL of long leases so that a new leader does not restart them from their full TTL.
  *
- * Renewals and questions for the time left are answered by the leader after it made sure that it still leads: a deposed
- * leader must not extend what its successor lets expire.
+ * The leader serves renewals and time-to-live requests only after confirming its leadership, because a deposed leader
+ * must not extend a lease that its successor lets expire.
  */
 import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
@@ -13,22 +13,25 @@ import { clusterCommand } from "../state-machine/command.ts";
 import type { CommandResult, Keyspace } from "../state-machine/keyspace.ts";
 import { Lessor } from "../state-machine/lessor.ts";
 
-/** Revocations proposed in one tick. */
+/** Maximum number of revocations proposed per tick. */
 const MAX_EXPIRED_PER_TICK = 100;
 
 export interface LeasingPorts {
   readonly clock: Clock;
   readonly keyspace: () => Keyspace;
-  /** The epoch in which this member leads by now, as far as its engine knows; 0: it does not lead. */
+  /** Returns the current epoch if the engine is the leader, otherwise 0. */
   readonly leaderEpoch: () => number;
-  /** For the leadership of `epoch` only: what time has made true for one leader is no order to the next. */
+  /**
+   * Proposes a command that is valid only in `epoch`. A decision based on one leader's clock must not take effect under
+   * the next leader.
+   */
   readonly propose: (command: Uint8Array, epoch: number, done: (result: CommandResult) => void) => void;
-  /** Calls back when this member has proven that it leads and has applied all that was committed. */
+  /** Calls `done` once the leadership is confirmed and this member has applied all committed entries. */
   readonly linearize: (done: (error: QuorateError | null) => void) => void;
   readonly expired: () => void;
 }
 
-/** Somebody who waits for an expired lease to be gone. */
+/** A caller that is waiting for an expired lease to be revoked. */
 interface RevocationWaiter {
   readonly resolve: () => void;
   readonly reject: (error: QuorateError) => void;
@@ -38,19 +41,25 @@ export class Leasing {
   readonly #lessor = new Lessor();
   readonly #ports: LeasingPorts;
   readonly #revocationWaiters = new Map<LeaseId, RevocationWaiter[]>();
-  /** The epoch of the leadership for which it counts; 0: none. */
+  /** The epoch in which this member was promoted to count down leases, or 0 if it is not counting. */
   #epoch = 0;
 
   constructor(ports: LeasingPorts) {
     this.#ports = ports;
   }
 
-  /** The epoch for which this member counts, and in which it still leads; 0: none. An engine is deposed before it says so. */
+  /**
+   * The epoch in which this member counts down leases and is still the leader, or 0. The engine is checked too, because
+   * it steps down before `demote` is called.
+   */
   get epoch(): number {
     return this.#epoch !== 0 && this.#ports.leaderEpoch() === this.#epoch ? this.#epoch : 0;
   }
 
-  /** This member leads and has applied everything its predecessors committed. */
+  /**
+   * Starts counting down leases. Called once this member is the leader and has applied all entries committed by earlier
+   * leaders.
+   */
   promote(): void {
     const epoch = this.#ports.leaderEpoch();
     if (epoch === this.#epoch) return;
@@ -86,7 +95,7 @@ export class Leasing {
     const now = this.#ports.clock.now();
     for (const id of this.#lessor.expired(now, MAX_EXPIRED_PER_TICK)) {
       this.#ports.expired();
-      // A failed revocation is reported as expired again by the lessor.
+      // If the revocation fails, the lessor reports the lease as expired again.
       this.#ports.propose(clusterCommand({ type: "leaseRevoke", id }), epoch, () => {});
     }
     const checkpoints = this.#lessor.checkpoints(now);
@@ -99,8 +108,9 @@ export class Leasing {
   }
 
   /**
-   * Seconds to live; 0 for a lease that is unknown or expired, but then only after its keys are gone.
-   * @throws QuorateError NOT_LEADER if this member does not lead (any more): ask the one that does.
+   * Renews a lease and returns its TTL in seconds. Returns 0 for an unknown or expired lease, but only after its keys
+   * have been deleted.
+   * @throws QuorateError NOT_LEADER if this member is not the leader. The caller should retry on the leader.
    */
   async renew(id: LeaseId): Promise<number> {
     await this.#confirmLeadership();
@@ -137,7 +147,10 @@ export class Leasing {
     return remaining === null ? null : { grantedTtl: lease.ttl, ttl: remaining };
   }
 
-  /** A successor must not count down from a checkpoint that is older than a renewal the client was told of. */
+  /**
+   * Clears the lease's checkpoint through the log. A later leader must not count down from a checkpoint that predates
+   * an acknowledged renewal.
+   */
   #clearCheckpoint(id: LeaseId): Promise<void> {
     const command = clusterCommand({ type: "leaseCheckpoint", checkpoints: [{ id, remainingTtl: 0 }] });
     return new Promise((resolve, reject) => {
@@ -153,12 +166,15 @@ export class Leasing {
     this.#lessor.checkpointed(id, remainingTtl, this.#ports.clock.now());
   }
 
-  /** This member leads, and has applied all that was committed when it was asked. */
+  /**
+   * Resolves once this member has confirmed its leadership and applied all entries committed before the call. Rejects
+   * otherwise.
+   */
   async #confirmLeadership(): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       this.#ports.linearize((error) => (error === null ? resolve() : reject(error)));
     });
-    // A read that was asked again may have been answered through a successor.
+    // The read may have been retried and confirmed by a newer leader.
     if (this.epoch === 0) throw etcdErrors.notLeader();
   }
 

@@ -5,7 +5,7 @@ import { put, TestCluster, type TestClusterOptions } from "./testing/replica-clu
 
 const VALUE: string = "x".repeat(1_000);
 
-/** A step is four puts. */
+/** Starts a cluster in which one trimming step is four puts. */
 async function start(ids: bigint[], options: TestClusterOptions = {}): Promise<TestCluster> {
   const cluster = await TestCluster.bootstrap(ids, { catchUpBytes: 5_000, ...options });
   await cluster.leader();
@@ -30,7 +30,7 @@ function assertHeld(cluster: TestCluster, min: number, max: number): void {
   }
 }
 
-test("entries that all members have leave memory, and are recovered from disk", async () => {
+test("entries that all members have are dropped from memory, and are recovered from disk on restart", async () => {
   const cluster = await start([1n, 2n, 3n]);
   await write(cluster);
   assertHeld(cluster, 4, 8);

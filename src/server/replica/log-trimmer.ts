@@ -1,6 +1,6 @@
 /**
  * Drops log entries from memory once every member has applied and synced them, without waiting for a snapshot. They stay
- * on disk. While a member lags, is down or does not know the request, only snapshots shorten the log.
+ * on disk. While a member lags, is down or does not support the request, only snapshots shorten the log.
  *
  * The responses affect only cost: a member that needs a dropped entry after all, such as a new one, gets a snapshot.
  */
@@ -10,12 +10,12 @@ import { Operation, type PeerRpc, type RpcHandler } from "./peer-rpc.ts";
 
 /** The log is trimmed in steps of this many bytes, and the last full step is kept. */
 const STEP_BYTES: number = 1 << 20;
-/** The approximate memory of an entry, without its data. */
+/** Approximate memory used by an entry, excluding its data. */
 const ENTRY_OVERHEAD_BYTES = 256;
 const INTERVAL_MS = 100;
 const RETRY_MS = 1_000;
 
-/** Responds with the index up to which this member needs no entry from a peer. */
+/** Returns the RPC handler that reports the index up to which this member needs no entries from its peers. */
 export function retainedIndexHandler(engine: Engine): [Operation, RpcHandler] {
   return [Operation.retainedIndex, () => Promise.resolve(Math.min(engine.status.applied, engine.status.durableIndex))];
 }

@@ -19,7 +19,10 @@ const healthy: PeerProgress = {
   untrusted: false,
 };
 
-/** What the leader 1 of three voters says to a change, its peers being like this; null: it proposes it. */
+/**
+ * Attempts a change on member 1, the leader of three voters, with the given overrides of its peers' progress. Returns
+ * the error code, or null if the change is proposed.
+ */
 async function tryChange(
   change: MemberChange,
   peers: Readonly<Record<string, Partial<PeerProgress>>>,
@@ -68,30 +71,31 @@ describe("a change that would leave no working majority is refused", () => {
   const remove: MemberChange = { type: "remove", id: 3n };
   const add: MemberChange = { type: "add", peerUrls: ["http://10.0.0.9:2380"], learner: false };
 
-  test("all voters are sound: it is proposed", async () => {
+  test("the change is proposed if all voters are healthy", async () => {
     assert.equal(await tryChange(remove, {}), null);
     assert.equal(await tryChange(add, {}), null);
   });
 
-  test("one that stays, or is needed beside a new one, is silent", async () => {
+  test("it is refused if a voter that remains after the change is unresponsive", async () => {
     const code = await tryChange(remove, { 2: { active: false } });
     assert.match(String(code), /UNHEALTHY/);
     assert.equal(await tryChange(add, { 2: { active: false } }), code);
     assert.equal(await tryChange(remove, { 3: { active: false } }), null);
   });
 
-  test("where one copy commits, all who stay must be there to elect; where all must, too", async () => {
+  test("with a phase 2 quorum of one or of all voters, a removal requires every remaining voter to be healthy", async () => {
     const removal: MemberChange = { type: "remove", id: 2n };
     for (const phase2Quorum of [1, 3]) {
       assert.equal(await tryChange(removal, {}, phase2Quorum), null);
       assert.match(String(await tryChange(removal, { 3: { untrusted: true } }, phase2Quorum)), /UNHEALTHY/);
-      // It has not started, and would be needed.
+      // The new voter has not started, and with a phase 2 quorum of 1 an election would need it.
       assert.match(String(await tryChange(add, {}, phase2Quorum)), phase2Quorum === 1 ? /STARTED/ : /null/);
     }
   });
 
-  // Its vote counts for nothing, so without the one that goes nobody could be elected: seed 1000237 of the simulator.
-  test("it answers, but cannot prove that it kept what it acknowledged", async () => {
+  // Found by simulator seed 1000237. An untrusted voter's vote is not counted, so no leader could be elected after the
+  // removal.
+  test("it is refused if a remaining voter responds but may have lost acknowledged data", async () => {
     const code = await tryChange(remove, { 2: { untrusted: true } });
     assert.match(String(code), /UNHEALTHY/);
     assert.equal(await tryChange(add, { 3: { untrusted: true } }), code);
@@ -99,9 +103,9 @@ describe("a change that would leave no working majority is refused", () => {
   });
 });
 
-// Seed 505959 of the simulator: the new member had written down who it is when its addition was lost with the leader. The
-// next addition made it somebody else, for whom its disk is not.
-test("a member that is added again after its addition was lost is the same; one that was removed is not", async () => {
+// Found by simulator seed 505959. The new member had already persisted its ID when its addition was lost in a leader
+// failure. The repeated addition assigned a different ID, which did not match the member's disk.
+test("a member that is added again gets the same ID if its addition was lost, and a new ID if it was removed", async () => {
   const removed = new Set<MemberId>();
   const addMember = async (peerUrls: readonly string[]): Promise<MemberId> => {
     const members: Member[] = [];

@@ -1,6 +1,6 @@
 /**
- * Changes of the cluster's members, on the leader: checked against the state of the cluster, proposed as one entry, and
- * answered when that entry is applied. The engine takes one at a time.
+ * Membership changes on the leader. A change is validated against the state of the cluster, proposed as one entry, and
+ * completed when that entry is applied. The engine accepts one change at a time.
  */
 
 import { murmur3 } from "../../client/placement/murmur3.ts";
@@ -13,9 +13,9 @@ import type { MemberChange, MemberChanged } from "./interface.ts";
 import { peerAddress } from "./peers.ts";
 import type { Reconfiguration } from "./reconfigurations.ts";
 
-/** As in etcd. */
+/** Same default as etcd. */
 const DEFAULT_MAX_LEARNERS = 1;
-/** A learner may be promoted when it has at least this part of the leader's log. */
+/** A learner can be promoted once it has replicated at least this fraction of the leader's committed log. */
 const PROMOTION_READY_FRACTION = 0.9;
 
 export interface MembershipPorts {
@@ -24,7 +24,10 @@ export interface MembershipPorts {
   /** Refuse changes that would leave the cluster without a working majority. */
   readonly strict: boolean;
   readonly maxLearners?: number | undefined;
-  /** `plan` is called when the change's turn has come. `done`: it is applied, or refused, or its fate is unknown. */
+  /**
+   * Queues a change. `plan` is called when the change reaches the head of the queue. `done` is called when it is
+   * applied or refused, or when its outcome is unknown.
+   */
   readonly reconfigure: (plan: () => Reconfiguration, done: (error: QuorateError | null) => void) => void;
 }
 
@@ -42,7 +45,7 @@ export function changeMembership(change: MemberChange, ports: MembershipPorts): 
       assert(planned !== null, "a membership change was applied without having been planned");
       const member: Member = planned;
       const applied = after.find(({ id }) => id === member.id);
-      // An addition may be certain before it is applied.
+      // An addition can be reported as successful before it is applied. See `Reconfiguration.isFinalOnDisk`.
       const isPendingAddition = change.type === "add" && applied === undefined;
       resolve({ member: applied ?? member, members: isPendingAddition ? [...after, member] : after });
     });
@@ -72,7 +75,8 @@ function planChange(change: MemberChange, members: readonly Member[], ports: Mem
       return {
         change: { set: [{ id, role }], remove: [] },
         context: encodeMemberContext({ op: "add", member }),
-        // It is committed only when the new one has it, which is started when the operator has heard that it was added.
+        // With a single voter, the commit needs the new member, but the operator starts that member only after this
+        // call returns.
         isFinalOnDisk: !change.learner && isOnlyVoter(ports.status()),
         member,
       };
@@ -124,7 +128,7 @@ function findMember(id: MemberId, members: readonly Member[]): Member {
   return member;
 }
 
-/** How many of so many voters must be there for the group to get on: to elect a leader, and to commit. */
+/** Returns how many of `voters` voters must be available for the group to both elect a leader and commit entries. */
 function requiredVoters(voters: number, { phase2Quorum }: Status): number {
   const majority = Math.floor(voters / 2) + 1;
   if (phase2Quorum === undefined) return majority;
@@ -133,8 +137,8 @@ function requiredVoters(voters: number, { phase2Quorum }: Status): number {
 }
 
 /**
- * After the change, the voters that have ever started must still be enough. A first second member is free; a learner that
- * is promoted has caught up, so it has started.
+ * Throws unless enough voters will have started at least once after the change. Adding a second member to a
+ * single-member cluster is always allowed. A promoted learner has caught up, so it counts as started.
  */
 function requireStarted(
   members: readonly Member[],
@@ -151,19 +155,25 @@ function requireStarted(
   if (started < requiredVoters(after, status)) throw etcdErrors.notEnoughStartedMembers();
 }
 
-/** Whether the voter answers, and counts in quorums: one that may have lost what it acknowledged does not. */
+/**
+ * Returns true if the voter is responding and counts towards quorums. A voter that may have lost acknowledged data does
+ * not count.
+ */
 function isHealthy(id: MemberId, status: Status): boolean {
   if (id === status.id) return true;
   const peer = status.peers.get(id);
   return peer !== undefined && peer.active && !peer.untrusted;
 }
 
-/** A new voter that has not started counts as down: all others should be there. */
+/** Throws unless all current voters are healthy, because a new voter counts as down until it starts. */
 function requireHealthy(status: Status): void {
   if (!status.membership.voters.every((id) => isHealthy(id, status))) throw etcdErrors.unhealthy();
 }
 
-/** Of those that stay so many must answer that they get on: without them, not even the removal could be made good. */
+/**
+ * Throws unless enough of the remaining voters are healthy to make progress. Otherwise even the removal could not be
+ * undone.
+ */
 function requireReachableWithout(removed: MemberId, status: Status): void {
   const remaining = status.membership.voters.filter((id) => id !== removed);
   if (remaining.length === 0) throw etcdErrors.notEnoughStartedMembers();
@@ -172,9 +182,9 @@ function requireReachableWithout(removed: MemberId, status: Status): void {
 }
 
 /**
- * The id of a member that is added: the same for the same addresses, until a member that had it was removed. A new member
- * may hear of its addition, and write down who it is, before the addition is lost with its leader; the next one must
- * not make it somebody else.
+ * Returns the ID for a new member. The same peer URLs yield the same ID until a member with that ID is removed. A new
+ * member may persist its ID before the entry that adds it is lost in a leader failure, so a repeated addition must
+ * assign the same ID.
  */
 function deriveMemberId(peerUrls: readonly string[], members: MemberRegistry): MemberId {
   const urls = [...peerUrls].sort().join();

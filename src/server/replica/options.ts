@@ -1,4 +1,4 @@
-/** What a replica is made of, and what it tells its owner. */
+/** A replica's dependencies and settings, and the events that it reports to its owner. */
 
 import type { ClusterId, Environment, GroupId, MemberId } from "../../environment.ts";
 import type { Engine, SnapshotMeta } from "../consensus/engine.ts";
@@ -16,17 +16,17 @@ export interface ReplicaOptions {
   readonly storage: GroupStorage;
   readonly transport: Transport;
   readonly engine: Engine;
-  /** The state at `snapshot`, or an empty one. */
+  /** The state at `snapshot`, or an empty keyspace if there is no snapshot. */
   readonly keyspace: Keyspace;
   readonly snapshot: SnapshotMeta | null;
   readonly snapshotPolicy: SnapshotPolicy;
-  /** Entries behind a snapshot that stay in memory for peers that lag a little. */
+  /** Number of entries covered by a snapshot that are kept in memory for slightly lagging peers. */
   readonly catchUpEntries: number;
-  /** And at most so many bytes of them. */
+  /** Maximum total size of the entries kept by `catchUpEntries`, in bytes. */
   readonly catchUpBytes: number;
-  /** The most bytes of a snapshot in one message to a peer. */
+  /** Maximum bytes of snapshot data in one message to a peer. */
   readonly snapshotChunkBytes: number;
-  /** Without an acknowledgement for this long, what was sent of a snapshot is sent again. */
+  /** Unacknowledged snapshot chunks are resent after this long without an acknowledgement. */
   readonly snapshotResendMs: number;
   readonly compactor: CompactorOptions;
   readonly strictReconfigCheck: boolean;
@@ -34,21 +34,21 @@ export interface ReplicaOptions {
   readonly maxLearners?: number | undefined;
   readonly callTimeoutMs: number;
   readonly tickMs: number;
-  /** Commands, and bytes of them, that wait at once. */
+  /** Limits on the number and the total size of the commands that are waiting for a result. */
   readonly maxPendingCommands: number;
   readonly maxPendingBytes: number;
   /** Bytes of entries that may wait for the disk or the applier before backpressure starts. */
   readonly maxBacklogBytes: number;
-  /** Bytes of live data and history, including what frozen images retain, that fit into the heap. Default: no limit. */
+  /** Bytes of live data and history, including history retained by frozen keyspaces, that fit into the heap. Default: no limit. */
   readonly maxStateBytes?: number;
-  /** Members known before the log says so: for a member that joins. */
+  /** Peers to connect to until the log provides the membership. A joining member needs these. */
   readonly knownPeers: readonly { readonly id: MemberId; readonly peerUrls: readonly string[] }[];
   readonly diskBytes: () => number;
   readonly events: ReplicaEvents;
 }
 
 export interface ReplicaEvents {
-  /** A broken invariant, or damage: the replica has stopped, the member must end. */
+  /** Called on an invariant violation or data corruption. The replica has stopped, and the member must shut down. */
   failed(error: unknown): void;
   /** This member was removed from the cluster. */
   removed(): void;

@@ -10,7 +10,7 @@ function outbox(): { box: Outbox; sent: number[] } {
   return { box: new Outbox(({ after }) => sent.push(after)), sent };
 }
 
-test("a promise leaves only when what it promises is on disk", () => {
+test("a message is sent only after the write that it depends on is durable", () => {
   const { box, sent } = outbox();
   box.post([message(2), message(0), message(1)]);
   assert.deepEqual(sent, [0]);
@@ -20,14 +20,14 @@ test("a promise leaves only when what it promises is on disk", () => {
   assert.deepEqual(sent, [0, 1, 2]);
 });
 
-test("what depends on a write that is done leaves at once", () => {
+test("a message that depends on an already durable write is sent immediately", () => {
   const { box, sent } = outbox();
   box.written(5);
   box.post([message(5), message(6)]);
   assert.deepEqual(sent, [5]);
 });
 
-test("a disk that takes back what it said stops the member", () => {
+test("a durable write number that decreases is an invariant violation", () => {
   const { box } = outbox();
   box.written(5);
   assert.throws(() => box.written(4), /write 4 reported durable after write 5/);

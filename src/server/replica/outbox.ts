@@ -1,6 +1,4 @@
-/**
- * Messages that wait for the disk: each leaves only when the write it depends on is durable.
- */
+/** Holds each outgoing message until the disk write that it depends on is durable. */
 
 import { InvariantViolation } from "../../errors.ts";
 import type { Outbound } from "../consensus/engine.ts";
@@ -14,7 +12,7 @@ export class Outbox {
     this.#send = send;
   }
 
-  /** Sends at once what depends on nothing that is still on its way to the disk. */
+  /** Sends the messages whose writes are already durable, and holds the rest. */
   post(messages: readonly Outbound[]): void {
     for (const message of messages) {
       if (message.after <= this.#durable) this.#send(message);
@@ -22,7 +20,7 @@ export class Outbox {
     }
   }
 
-  /** All writes up to this number are on disk. */
+  /** Records that all writes up to number `write` are durable, and sends the messages that were waiting for them. */
   written(write: number): void {
     if (write < this.#durable)
       throw new InvariantViolation(`write ${write} reported durable after write ${this.#durable}`);

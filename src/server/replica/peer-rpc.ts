@@ -1,9 +1,10 @@
 /**
- * Questions from one replica to another that need the leader's memory (lease times) or its authority (members).
+ * RPCs between replicas, mainly for operations that need the leader's in-memory state (lease TTLs) or that only the
+ * leader may perform (membership changes).
  *
- *     request:  u32 id | u8 operation | JSON arguments        response: u32 id | u8 ok | JSON answer or error
+ *     request:  u32 id | u8 operation | JSON arguments        response: u32 id | u8 ok | JSON result or error
  *
- * They are rare or batched, so JSON will do; ids of members and leases are written as decimal strings.
+ * These calls are rare or batched, so JSON is fast enough. Member and lease IDs are encoded as decimal strings.
  */
 import type { Clock, GroupId, MemberId, Scheduled } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -17,7 +18,7 @@ const decoder = new TextDecoder();
 export const Operation = { renewLease: 1, leaseTimeToLive: 2, changeMembership: 3, retainedIndex: 5 } as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 
-/** Most bytes of one question or answer. */
+/** Maximum size of one request or response, in bytes. */
 const MAX_REQUEST_BYTES: number = 1 << 16;
 
 export type RpcHandler = (args: unknown, from: MemberId) => Promise<unknown>;
@@ -50,7 +51,7 @@ export class PeerRpc {
     this.#handlers = handlers;
   }
 
-  /** It leaves at once: somebody waits for it. */
+  /** Sends a frame and flushes it immediately, because a caller is waiting for the response. */
   #send(to: MemberId, kind: FrameKind, payload: Uint8Array): boolean {
     const sent = this.#transport.send(to, this.#group, kind, [payload], false);
     this.#transport.flush();
@@ -94,14 +95,16 @@ export class PeerRpc {
     pending.resolve(response.body);
   }
 
-  /** Another member leads: those asked before will not answer, or have nothing to say any more. */
+  /**
+   * Fails the pending calls to all members except the new leader. Their responses will either not arrive or be stale.
+   */
   leaderChanged(leader: MemberId): void {
     for (const [id, pending] of this.#pending) {
       if (pending.to !== leader) this.#fail(id, etcdErrors.timeoutDueToLeaderFail());
     }
   }
 
-  /** The link to a peer broke: its answers will not come. */
+  /** Fails the pending calls to a peer whose connection broke, because their responses will not arrive. */
   linkLost(peer: MemberId): void {
     for (const [id, pending] of this.#pending) {
       if (pending.to === peer) this.#fail(id, etcdErrors.timeoutDueToConnectionLost());

@@ -1,6 +1,7 @@
 /**
- * Which members this one keeps links to: those of the applied membership, and those it was told of before it had one.
- * A removed member keeps its link for a while, so that it can learn of its removal.
+ * Maintains the set of peers that the transport connects to: the applied membership, plus the initially known peers
+ * until this member appears in that membership. A removed member stays connected for a grace period, so that it can
+ * learn of its removal.
  */
 import type { Address, Clock, Logger, MemberId } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
@@ -24,7 +25,7 @@ export function peerAddress(url: string): Address {
 export class Peers {
   #peers = new Map<MemberId, readonly string[]>();
   readonly #leaving = new Map<MemberId, { urls: readonly string[]; until: number }>();
-  /** Used until the log has told who the members are. */
+  /** The initially known peers. Used until the applied membership includes this member. */
   #known: readonly PeerUrls[];
   readonly #self: MemberId;
   readonly #transport: Transport;
@@ -76,7 +77,9 @@ export class Peers {
     this.#transport.setPeers(peers);
   }
 
-  /** What the log says must never stop a member: a URL that cannot be used is left out, and said. */
+  /**
+   * Parses peer URLs. An invalid URL is logged and skipped, because the contents of the log must never stop a member.
+   */
   #addresses(urls: readonly string[]): Address[] {
     return urls.flatMap((url) => {
       try {

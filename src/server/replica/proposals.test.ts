@@ -26,7 +26,7 @@ function proposals(
   return { all, add };
 }
 
-test("commands of a turn share a batch, up to its size; one larger command is alone", () => {
+test("waiting commands share a batch up to the size limit, and an oversized command gets its own batch", () => {
   const { all, add } = proposals();
   add(MAX_BATCH_BYTES / 2);
   add(MAX_BATCH_BYTES / 4);
@@ -38,7 +38,7 @@ test("commands of a turn share a batch, up to its size; one larger command is al
   assert.deepEqual(sizes, [2, 1, 1]);
 });
 
-test("each command gets the result of its place", () => {
+test("each command receives the result at its position in the batch", () => {
   const { all, add } = proposals();
   const [first, second] = [add(), add()];
   const batch = all.takeBatch(1, frame);
@@ -47,7 +47,7 @@ test("each command gets the result of its place", () => {
   assert.equal(all.count, 0);
 });
 
-test("thousands of batches that an epoch leaves behind do not keep everybody waiting", () => {
+test("thousands of batches from an old epoch are requeued with a single sort", () => {
   const { all, add } = proposals(20_000);
   // One sort reads `order` O(n log n) times. A sort per batch would read it O(n²) times.
   let readsLeft = 2 * 20_000 * Math.log2(20_000);
@@ -67,7 +67,7 @@ test("thousands of batches that an epoch leaves behind do not keep everybody wai
   );
 });
 
-test("what an older epoch can no longer apply is proposed again, in its order and before newer commands", () => {
+test("batches of an old epoch are proposed again in their original order once a later epoch is applied", () => {
   const { all, add } = proposals();
   const order: string[] = [];
   for (const name of ["a", "b"]) {
@@ -89,7 +89,7 @@ test("what an older epoch can no longer apply is proposed again, in its order an
   );
 });
 
-test("a batch that was applied is not answered twice when its epoch ends", () => {
+test("an applied batch is completed only once, and is not requeued when its epoch ends", () => {
   const { all, add } = proposals();
   const results = add();
   const batch = all.takeBatch(1, frame);
@@ -100,7 +100,7 @@ test("a batch that was applied is not answered twice when its epoch ends", () =>
   assert.deepEqual(results, ["done"]);
 });
 
-test("a batch never overtakes one that the link did not take", () => {
+test("a batch never overtakes an earlier batch that could not be sent", () => {
   const { all, add } = proposals();
   for (let i = 0; i < 3; i++) {
     add();
@@ -119,7 +119,7 @@ test("a batch never overtakes one that the link did not take", () => {
   assert.deepEqual(sent, [1, 2, 3, 1, 2, 3]);
 });
 
-test("deadlines: never sent says so, in flight is a time-out, and a late result answers nobody twice", () => {
+test("at the deadline, an in-flight command times out, an unsent one fails with no leader if there is none, and a late result is ignored", () => {
   const { all, add } = proposals();
   const sent = add(1, 100);
   const batch = all.takeBatch(1, frame);
@@ -143,7 +143,7 @@ test("commands that timed out are not proposed again", () => {
   assert.equal(all.hasWaiting, false);
 });
 
-test("a batch that nobody waits for is not sent any more", () => {
+test("a batch is not sent once all its commands have timed out", () => {
   const { all, add } = proposals();
   add(1, 100);
   all.takeBatch(1, frame);
@@ -153,7 +153,7 @@ test("a batch that nobody waits for is not sent any more", () => {
   assert.deepEqual(sent, []);
 });
 
-test("who asks for it is told what became of a command that was answered too early", () => {
+test("the late callback receives the result of a command that is applied after it timed out", () => {
   const { all } = proposals();
   const reported: string[] = [];
   const report = ({ type }: CommandResult): void => void reported.push(type);
@@ -173,7 +173,7 @@ test("who asks for it is told what became of a command that was answered too ear
   assert.equal(all.hasInFlight || all.hasWaiting, false);
 });
 
-test("a command for one epoch only is refused in any other, before and after it was proposed", () => {
+test("a command restricted to one epoch fails with leader changed instead of being proposed again in the next", () => {
   const { all, add } = proposals();
   const results: string[] = [];
   const done = (result: CommandResult): void => void results.push(result.type === "error" ? result.error.message : "");
@@ -188,7 +188,7 @@ test("a command for one epoch only is refused in any other, before and after it 
   assert.equal(all.takeBatch(5, frame)?.commands.length, 1);
 });
 
-test("what is withdrawn keeps its order, whatever is withdrawn first", () => {
+test("requeued commands keep their original order", () => {
   const { all } = proposals();
   for (const name of [1, 2, 3]) {
     all.add(Uint8Array.of(name), () => {}, 1_000);
@@ -201,14 +201,14 @@ test("what is withdrawn keeps its order, whatever is withdrawn first", () => {
   );
 });
 
-test("too many commands or bytes are not taken", () => {
+test("a command is rejected if it would exceed the limit on commands or bytes", () => {
   const few = proposals(2);
   assert.deepEqual([few.add(), few.add(), few.add()], [[], [], ["not taken"]]);
   const small = proposals(100, 10);
   assert.deepEqual([small.add(6), small.add(6)], [[], ["not taken"]]);
 });
 
-test("stopping answers everybody: what waits certainly did not happen, what is on its way may", () => {
+test("stop fails waiting commands with server stopped, and in-flight commands with a timeout", () => {
   const { all, add } = proposals();
   const sent = add();
   const batch = all.takeBatch(1, frame);
@@ -220,7 +220,7 @@ test("stopping answers everybody: what waits certainly did not happen, what is o
   assert.equal(all.count, 0);
 });
 
-test("stopping says the same of a batch whose link was replaced: it may have arrived on the old one", () => {
+test("stop reports a timeout for a batch whose connection was replaced, because it may have arrived on the old one", () => {
   const { all, add } = proposals();
   const sent = add();
   all.takeBatch(1, frame);
@@ -230,7 +230,7 @@ test("stopping says the same of a batch whose link was replaced: it may have arr
   assert.deepEqual(sent, ["etcdserver: request timed out"]);
 });
 
-test("a leader takes each forwarded batch once an epoch, and those of a restarted member", () => {
+test("a leader accepts each forwarded batch once per epoch, and accepts a restarted member's new sequence", () => {
   const forwards = new ForwardDeduplicator();
   assert.equal(forwards.accept(3, 1n, 10, 1), true);
   assert.equal(forwards.accept(3, 1n, 10, 2), true);

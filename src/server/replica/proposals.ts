@@ -1,17 +1,17 @@
 /**
- * Commands that wait for their result, from the call to the answer.
+ * Tracks proposed commands from the call until their result is delivered.
  *
- *     waiting ──(turn: leader known)──▶ in flight in epoch e ──(applied here)──▶ answered
- *        ▲                                   │
- *        └──── certainly without effect ◀────┘
+ *     waiting ──(leader known)──▶ in flight in epoch e ──(applied locally)──▶ completed
+ *        ▲                                 │
+ *        └──── certainly not applied ◀─────┘
  *
- * A batch is bound to the epoch it was proposed in: only the leader of that epoch may put it into the log. Once an entry
- * of a later epoch is applied here, no entry of the older epoch can follow, so a batch of it that has not been applied
- * never will be: it goes back to `waiting` and is proposed anew. A change of leader is therefore invisible to callers,
- * and nothing is ever applied twice.
+ * A batch is bound to the epoch in which it was proposed: only the leader of that epoch may append it to the log. Once
+ * an entry of a later epoch is applied on this member, no entry of the older epoch can follow, so an unapplied batch of
+ * that epoch will never be applied. Its commands return to `waiting` and are proposed again. A leader change is
+ * therefore invisible to callers, and no command is applied twice.
  *
- * Forwarded batches are sent again when the link to the same leader comes back; the leader of an epoch takes a member's
- * batches in order of their sequence and ignores what it has seen (`Forwards`).
+ * Forwarded batches are resent when the connection to the same leader is restored. The leader of an epoch accepts each
+ * member's batches in sequence order and ignores duplicates (`ForwardDeduplicator`).
  */
 import type { MemberId } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
@@ -24,13 +24,13 @@ import type { ProposeOptions } from "./interface.ts";
 export interface PendingCommand {
   readonly command: Uint8Array;
   readonly done: (result: CommandResult) => void;
-  /** Monotonic milliseconds. */
+  /** On the monotonic clock, in milliseconds. */
   readonly deadline: number;
-  /** Only good in this epoch; null: in any. */
+  /** The only epoch in which the command may be executed, or null for any epoch. */
   readonly onlyInEpoch: number | null;
-  /** As in `ProposeOptions`; null: nobody asks. */
+  /** See `ProposeOptions.late`. Null if the caller did not provide it. */
   readonly late: ((result: CommandResult) => void) | null;
-  /** Of the call: what goes back to waiting keeps its place. */
+  /** Position in call order, so that a requeued command keeps its position. */
   readonly order: number;
   isCompleted: boolean;
 }
@@ -39,14 +39,14 @@ export interface InFlightBatch {
   readonly sequence: number;
   readonly epoch: number;
   readonly commands: readonly PendingCommand[];
-  /** As proposed; kept while it may have to be sent to the leader again. */
+  /** The encoded batch, kept because it may have to be resent to the leader. */
   readonly bytes: Uint8Array;
-  /** The member it was handed to: the leader over the link, or oneself; 0n: nobody yet. */
+  /** The leader that the batch was sent to, which may be this member, or 0n if it still has to be sent. */
   sentTo: MemberId;
 }
 
 export interface ProposalLimits {
-  /** Commands waiting or in flight; more are answered `too many requests`. */
+  /** Maximum number of commands waiting or in flight. Further commands fail with `too many requests`. */
   readonly maxCommands: number;
   readonly maxBytes: number;
 }
@@ -54,14 +54,14 @@ export interface ProposalLimits {
 export class Proposals {
   #waiting: PendingCommand[] = [];
   #inFlight = new PendingMap<InFlightBatch>();
-  /** Those of them that are to be sent, in order; some may be over by now. */
+  /** In-flight batches that still have to be sent, in order. May contain batches that have since left `#inFlight`. */
   #unsent: InFlightBatch[] = [];
   #count = 0;
   #bytes = 0;
   #nextSequence = 1;
   #nextOrder = 0;
   #nextDeadline = Number.POSITIVE_INFINITY;
-  /** Of the last entry that was applied. */
+  /** Epoch of the last applied entry. */
   #epochApplied = 0;
   readonly #limits: ProposalLimits;
 
@@ -81,7 +81,7 @@ export class Proposals {
     return this.#inFlight.size > 0;
   }
 
-  /** False: there are too many already. */
+  /** Queues a command. Returns false if that would exceed the limit on pending commands or bytes. */
   add(
     command: Uint8Array,
     done: (result: CommandResult) => void,
@@ -107,7 +107,10 @@ export class Proposals {
     return true;
   }
 
-  /** Refuses what waits and was meant for another epoch only: a leader's orders end with its leadership. */
+  /**
+   * Fails the waiting commands that are restricted to a different epoch. A leader's own commands are valid only during
+   * its leadership.
+   */
   refuseOutdated(epoch: number, revision: number): void {
     if (this.#waiting.length === 0) return;
     const isOutdated = ({ onlyInEpoch }: PendingCommand): boolean => onlyInEpoch !== null && onlyInEpoch !== epoch;
@@ -118,7 +121,10 @@ export class Proposals {
       this.#complete(pending, { type: "error", revision, error: etcdErrors.leaderChanged() });
   }
 
-  /** Takes the next commands that fit into one batch; null if none wait. `encode` names and frames them. */
+  /**
+   * Moves as many waiting commands as fit into a new in-flight batch, which `encode` serializes. Returns null if no
+   * commands are waiting.
+   */
   takeBatch(
     epoch: number,
     encode: (sequence: number, commands: readonly Uint8Array[]) => Uint8Array,
@@ -149,8 +155,8 @@ export class Proposals {
   }
 
   /**
-   * Hands the batches of `epoch` that are not sent yet to `send`, in order, until one is not taken: a later one must
-   * never overtake it, or the leader would take it for old.
+   * Passes the unsent batches of `epoch` to `send` in order, and stops at the first for which it returns false. A later
+   * batch must never overtake an earlier one, because the leader would then ignore the earlier one as a duplicate.
    */
   sendUnsent(epoch: number, to: MemberId, send: (batch: InFlightBatch) => boolean): void {
     if (this.#unsent.length === 0) return;
@@ -164,13 +170,13 @@ export class Proposals {
     });
   }
 
-  /** The link to a member was replaced: what was sent to it on the old one may not have arrived. */
+  /** Marks the batches sent to `peer` as unsent, because they may have been lost with the previous connection. */
   linkReplaced(peer: MemberId): void {
     for (const batch of this.#inFlight.values()) if (batch.sentTo === peer) batch.sentTo = 0n;
     this.#unsent = [...this.#inFlight.values()].filter(({ sentTo }) => sentTo === 0n);
   }
 
-  /** The batch was applied: `results` belong to its commands, in order. */
+  /** Completes the commands of an applied batch. `results` has one result per command, in order. */
   applied(sequence: number, results: readonly CommandResult[]): void {
     const batch = this.#inFlight.get(sequence);
     if (batch === undefined) return;
@@ -183,15 +189,17 @@ export class Proposals {
     });
   }
 
-  /** The batch certainly has no effect and never will: its commands wait again, before all others. */
+  /** Requeues the commands of a batch that is certain never to be applied. They keep their original call order. */
   requeue(sequence: number): void {
     const batch = this.#inFlight.get(sequence);
     if (batch !== undefined) this.#requeue([batch]);
   }
 
-  /** An entry of `epoch` was applied: batches of older epochs can no longer be. */
+  /**
+   * Called when an entry of `epoch` is applied. Requeues the batches of older epochs, which can no longer be applied.
+   */
   epochApplied(epoch: number): void {
-    // Looked at once an epoch, not with each entry: what is taken later is of this epoch at least.
+    // One check per epoch is enough, because batches created later belong to this epoch or a newer one.
     if (epoch <= this.#epochApplied) return;
     this.#epochApplied = epoch;
     const outdated: InFlightBatch[] = [];
@@ -199,14 +207,20 @@ export class Proposals {
     if (outdated.length > 0) this.#requeue(outdated);
   }
 
-  /** All at once: there may be thousands, and each would move all that wait. */
+  /**
+   * Requeues all the batches with a single sort. There may be thousands, and requeueing them one by one would take
+   * quadratic time.
+   */
   #requeue(batches: readonly InFlightBatch[]): void {
     for (const { sequence } of batches) this.#inFlight.delete(sequence);
     const requeued = batches.flatMap(({ commands }) => commands.filter((pending) => !pending.isCompleted));
     if (requeued.length > 0) this.#waiting = [...requeued, ...this.#waiting].sort((a, b) => a.order - b.order);
   }
 
-  /** The state was replaced by a snapshot, which may or may not contain what is in flight. */
+  /**
+   * Fails all in-flight commands with a timeout. Called when a snapshot replaces the state, because it may or may not
+   * include them.
+   */
   outcomeLost(revision: number): void {
     for (const batch of this.#inFlight.values()) {
       for (const pending of batch.commands) {
@@ -217,8 +231,8 @@ export class Proposals {
   }
 
   /**
-   * Answers what is overdue, and returns how many commands that were. Those that were never sent had no effect; those in
-   * flight may still be applied.
+   * Fails the commands that are past their deadline, and returns their number. Commands that were never sent had no
+   * effect. Commands in flight may still be applied.
    */
   expire(now: number, hasLeader: boolean, revision: number): number {
     if (now < this.#nextDeadline) return 0;
@@ -245,7 +259,7 @@ export class Proposals {
       for (const pending of batch.commands) {
         if (checkOverdue(pending)) this.#complete(pending, { type: "error", revision, error: timeout });
       }
-      // Nobody waits for it any more: it need not be sent, nor sent again. Its result, if it comes, is not missed.
+      // If no caller is waiting for the batch, it does not have to be sent or resent, and its results can be ignored.
       if (batch.commands.every(({ isCompleted, late }) => isCompleted && late === null))
         this.#inFlight.delete(batch.sequence);
     }
@@ -253,7 +267,10 @@ export class Proposals {
     return count;
   }
 
-  /** The replica stops. Commands that were never sent had no effect; those in flight may be committed by others yet. */
+  /**
+   * Fails all commands when the replica stops. Commands that were never sent had no effect. Commands in flight may
+   * still be committed by other members.
+   */
   stop(revision: number): void {
     const waiting = this.#waiting;
     const sent = [...this.#inFlight.values()].flatMap((batch) => batch.commands);
@@ -275,13 +292,17 @@ export class Proposals {
 }
 
 /**
- * The leader's side of forwarding: which batches of other members it has already put into the log in this epoch.
+ * Deduplicates forwarded batches on the leader, by tracking the last batch accepted from each member in the current
+ * epoch.
  */
 export class ForwardDeduplicator {
   #epoch = 0;
   readonly #last = new Map<bigint, { boot: number; sequence: number }>();
 
-  /** True once for each batch of the leader's own epoch, in the order of its sequence. */
+  /**
+   * Records a batch and returns true, unless this or a later sequence number was already accepted from the same member,
+   * boot and epoch.
+   */
   accept(leaderEpoch: number, from: bigint, boot: number, sequence: number): boolean {
     if (leaderEpoch !== this.#epoch) {
       this.#epoch = leaderEpoch;

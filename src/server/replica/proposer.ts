@@ -1,6 +1,7 @@
 /**
- * The way of a command from its caller into the log: gathered for a turn, then proposed to the own engine by a leader, or
- * forwarded to the leader by everybody else; and a leader's way for the batches that others forward to it.
+ * Moves commands from their callers into the log. The commands of one event-loop iteration are batched. The leader
+ * proposes the batch to its own engine, and any other member forwards it to the leader. On the leader, this module also
+ * proposes the batches that other members forward.
  */
 
 import type { Clock, GroupId, MemberId } from "../../environment.ts";
@@ -21,7 +22,10 @@ import type { ReplicaOptions } from "./options.ts";
 import { ForwardDeduplicator, Proposals } from "./proposals.ts";
 import { decodeWatcherHint, WatcherHint } from "./watcher-hint.ts";
 
-/** After a refusal that time can mend (too many uncommitted bytes): wait for acknowledgements before trying again. */
+/**
+ * Delay before retrying after a temporary refusal, such as too many uncommitted bytes, so that acknowledgements can
+ * arrive.
+ */
 const PROPOSE_RETRY_MS = 5;
 
 interface QueuedForward {
@@ -42,7 +46,7 @@ export interface ProposerPorts {
 
 export class Proposer {
   readonly #self: MemberId;
-  /** Drawn at each start. */
+  /** Random number chosen at each start, which distinguishes this run's batches from earlier ones. */
   readonly #boot: number;
   readonly #group: GroupId;
   readonly #transport: Transport;
@@ -50,7 +54,10 @@ export class Proposer {
   readonly #proposals: Proposals;
   readonly #hint: WatcherHint;
   readonly #deduplicator = new ForwardDeduplicator();
-  /** Taken from others, not in the log yet. Bounded, because each member limits what it forwards per call timeout. */
+  /**
+   * Batches forwarded by other members that are not in the log yet. The queue is bounded, because each member limits
+   * how much it forwards per call timeout.
+   */
   #forwarded: QueuedForward[] = [];
   #nextOrder = 0;
   readonly #clock: Clock;
@@ -70,17 +77,20 @@ export class Proposer {
     this.#proposals = new Proposals({ maxCommands: options.maxPendingCommands, maxBytes: options.maxPendingBytes });
   }
 
-  /** Commands without an answer. */
+  /** Number of commands that have no result yet. */
   get pending(): number {
     return this.#proposals.count;
   }
 
-  /** False: there are too many already. */
+  /** Queues a command. Returns false if that would exceed the limit on pending commands or bytes. */
   add(command: Uint8Array, done: (result: CommandResult) => void, deadline: number, options: ProposeOptions): boolean {
     return this.#proposals.add(command, done, deadline, options);
   }
 
-  /** A batch from another member: taken once, if it is meant for the epoch this member leads in. */
+  /**
+   * Handles a forward frame, which is a watcher hint or a batch. A batch is queued only if this member is the leader of
+   * its epoch and it is not a duplicate.
+   */
   handleForward(from: MemberId, payload: Uint8Array, { role, epoch }: Status): void {
     const present = decodeWatcherHint(payload);
     if (present !== null) return this.#ports.step({ type: "watchers", peer: from, present });
@@ -91,7 +101,10 @@ export class Proposer {
     this.#forwarded.push({ type: "forwarded", from, forwarded, order: this.#nextOrder++, deadline });
   }
 
-  /** The end of a turn: hands over about `allowance` bytes each of forwarded and of local commands. */
+  /**
+   * Called at the end of an event-loop iteration. Submits about `allowance` bytes of forwarded commands and the same
+   * amount of local commands.
+   */
   feed(status: Status, now: number, revision: number, allowance: number): void {
     const { role, leader, epoch } = status;
     this.#hint.update(status, this.#ports.watchers(), now);
@@ -105,7 +118,7 @@ export class Proposer {
       this.#ports.step({ type: "awaited", peer: queued.from });
     }
     if (this.#proposals.hasWaiting) {
-      // Heartbeat responses queue behind the forwarded batches.
+      // Count the bytes already queued on the link, because heartbeat responses have to wait for the forwarded batches.
       let left = allowance - (role === "leader" ? 0 : (this.#transport.link(leader)?.queuedBytes ?? 0));
       while (left > 0 && this.#proposals.hasWaiting) {
         const batch = this.#proposals.takeBatch(epoch, (sequence, all) => encodeBatch(this.#batchId(sequence), all));
@@ -128,20 +141,20 @@ export class Proposer {
     });
   }
 
-  /** The engine took a proposal. False: it was none of ours. */
+  /** Called when the engine accepts a proposal. Returns false if the ID does not belong to this proposer. */
   accepted(id: number): boolean {
     return this.#submitted.delete(id);
   }
 
-  /** The engine did not take a proposal. False: it was none of ours. */
+  /** Called when the engine refuses a proposal. Returns false if the ID does not belong to this proposer. */
   refused(id: number, reason: Refusal, now: number): boolean {
     const submitted = this.#submitted.get(id);
     if (submitted === undefined) return false;
     this.#submitted.delete(id);
     this.#notBefore = now + PROPOSE_RETRY_MS;
     if (submitted.type === "own") this.#proposals.requeue(submitted.sequence);
-    // Unless the epoch is over (then its member proposes it anew), a forwarded batch has to stay: a later one of the
-    // same member must not overtake it.
+    // A forwarded batch returns to its position in the queue, so that a later batch from the same member cannot
+    // overtake it. If the epoch has ended, it is dropped instead, and the member that forwarded it proposes it again.
     else if (reason !== "stale epoch" && reason !== "not leader") {
       const later = this.#forwarded.findIndex(({ order }) => order > submitted.order);
       this.#forwarded.splice(later < 0 ? this.#forwarded.length : later, 0, submitted);
@@ -149,7 +162,7 @@ export class Proposer {
     return true;
   }
 
-  /** Whether a batch was proposed here, since the start. */
+  /** Returns true if this member proposed the batch since it last started. */
   isOwn({ proposer, boot }: BatchId): boolean {
     return proposer === this.#self && boot === this.#boot;
   }
@@ -171,13 +184,16 @@ export class Proposer {
     if (role !== "leader") this.#forwarded = [];
   }
 
-  /** The link to a member is a new one: what went over the old one is sent again, in order. */
+  /** Called when the connection to `peer` is replaced. Batches sent on the old connection are resent in order. */
   linkReplaced(peer: MemberId): void {
     this.#proposals.linkReplaced(peer);
     this.#hint.linkReplaced();
   }
 
-  /** Answers what is overdue, and returns how many commands that were. */
+  /**
+   * Drops forwarded batches and fails local commands that are past their deadline. Returns the number of failed
+   * commands.
+   */
   expire(now: number, hasLeader: boolean, revision: number): number {
     while ((this.#forwarded[0]?.deadline ?? now) < now) this.#forwarded.shift();
     return this.#proposals.expire(now, hasLeader, revision);

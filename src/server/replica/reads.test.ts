@@ -12,7 +12,7 @@ function reads(): { all: Reads; add: (deadline?: number) => string[] } {
   return { all, add };
 }
 
-test("reads of one turn share a question and wait until its index is applied", () => {
+test("reads of one event-loop iteration share a request and wait until its index is applied", () => {
   const { all, add } = reads();
   const [a, b] = [add(), add()];
   assert.equal(all.isDue(0), true);
@@ -26,7 +26,7 @@ test("reads of one turn share a question and wait until its index is applied", (
   assert.equal(all.waiting, false);
 });
 
-test("an index that is applied already is answered at once", () => {
+test("a read completes immediately if its index is already applied", () => {
   const { all, add } = reads();
   const a = add();
   all.startRequest(1, 0);
@@ -34,7 +34,7 @@ test("an index that is applied already is answered at once", () => {
   assert.deepEqual(a, ["ok"]);
 });
 
-test("a refused question is asked again a little later, or at once when the status changed", () => {
+test("a refused request is retried after a short delay, or immediately after retryNow", () => {
   const { all, add } = reads();
   add();
   all.startRequest(1, 100);
@@ -47,7 +47,7 @@ test("a refused question is asked again a little later, or at once when the stat
   assert.equal(all.isDue(121), true);
 });
 
-test("a question without an answer is asked again, and whichever answer comes first counts, once", () => {
+test("a request without a response is retried, and the first response completes the read exactly once", () => {
   const { all, add } = reads();
   const a = add();
   all.startRequest(1, 0);
@@ -66,7 +66,7 @@ test("a question without an answer is asked again, and whichever answer comes fi
   assert.equal(all.waiting, false);
 });
 
-test("an answer that comes before the question is repeated spares the repetition", () => {
+test("a response that arrives before the retry is sent cancels the retry", () => {
   const { all, add } = reads();
   const a = add();
   all.startRequest(1, 0);
@@ -76,7 +76,7 @@ test("an answer that comes before the question is repeated spares the repetition
   assert.equal(all.isDue(300), false);
 });
 
-test("a question that was repeated is given back once, and forgotten with its waiters", () => {
+test("a retried request requeues its reads only once, and is dropped when they have timed out", () => {
   const { all, add } = reads();
   const a = add(900);
   all.startRequest(1, 0);
@@ -97,7 +97,7 @@ test("a question that was repeated is given back once, and forgotten with its wa
   assert.deepEqual([a, b], [["etcdserver: request timed out"], ["etcdserver: server stopped"]]);
 });
 
-test("later answers with smaller indexes are kept in order", () => {
+test("reads complete in index order even if a later response has a smaller index", () => {
   const { all, add } = reads();
   const a = add();
   all.startRequest(1, 0);
@@ -111,7 +111,7 @@ test("later answers with smaller indexes are kept in order", () => {
   assert.deepEqual(b, ["ok"]);
 });
 
-test("deadlines hold in every stage", () => {
+test("reads time out both before their request is sent and while waiting for their index to be applied", () => {
   const { all, add } = reads();
   const indexed = add(100);
   all.startRequest(1, 0);

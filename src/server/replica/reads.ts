@@ -1,8 +1,10 @@
 /**
- * Linearizable reads that wait: all calls of a turn share one read id, which the engine turns into an index; they are
- * answered when that index is applied here. A read changes nothing, so what is refused or gets lost on its way (a
- * change of leader, a broken link) is simply asked again until its deadline. Whichever question is answered first counts:
- * between continents every answer may take longer than it is waited for before the next question.
+ * Pending linearizable reads. All reads of one event-loop iteration share one read index request to the engine, and
+ * complete when that index is applied on this member.
+ *
+ * A read has no side effects, so a request that is refused or lost (leader change, broken connection) is retried until
+ * the read's deadline. The first response to any of the attempts is used, because on high-latency links every response
+ * may take longer than the retry interval.
  */
 import type { QuorateError } from "../../errors.ts";
 import { PendingMap } from "../../shared/collections/pending-map.ts";
@@ -11,27 +13,27 @@ import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 interface Waiter {
   readonly done: (error: QuorateError | null) => void;
   readonly deadline: number;
-  /** It has its index, or was answered: no further question is on its behalf. */
+  /** True once the read has an index or has completed, so that it needs no further request. */
   isServed: boolean;
 }
 
 interface ReadIndexRequest {
   readonly waiters: readonly Waiter[];
   readonly sentAt: number;
-  /** Another one is on behalf of the same waiters, or will be. */
+  /** True once the waiters have been requeued for another request. */
   isRetried: boolean;
 }
 
-/** Ask again when the engine has not answered for this long: the question or its answer may be lost. */
+/** A request is retried after this long without a response, because the request or its response may have been lost. */
 const RETRY_INTERVAL_MS = 300;
-/** After a refusal, give the cluster this long to find a leader. */
+/** Delay before retrying a refused request, which gives the cluster time to elect a leader. */
 const REFUSAL_BACKOFF_MS = 20;
 
 export class Reads {
-  /** Not asked yet. */
+  /** Reads that are waiting for a request to be sent. */
   #queued: Waiter[] = [];
   readonly #inFlight = new PendingMap<ReadIndexRequest>();
-  /** Have an index that is not applied yet; in order of index. */
+  /** Reads whose read index is not applied yet, sorted by index. */
   #indexed: { index: number; waiters: readonly Waiter[] }[] = [];
   #notBefore = 0;
 
@@ -43,7 +45,7 @@ export class Reads {
     this.#queued.push({ done, deadline, isServed: false });
   }
 
-  /** True if the engine should be asked now; then `ask` names the question. */
+  /** Returns true if a read index request should be sent. The caller then registers its ID with `startRequest`. */
   isDue(now: number): boolean {
     return this.#queued.length > 0 && now >= this.#notBefore;
   }
@@ -63,12 +65,12 @@ export class Reads {
     return true;
   }
 
-  /** The status changed: what was refused may be asked at once. */
+  /** Cancels the backoff after a refusal. Called when the leader changes. */
   retryNow(): void {
     this.#notBefore = 0;
   }
 
-  /** The engine's answer. */
+  /** Handles the read index that the engine returned for request `id`. */
   indexed(id: number, index: number, applied: number): void {
     const request = this.#inFlight.get(id);
     if (request === undefined) return;
@@ -92,7 +94,10 @@ export class Reads {
     for (const { waiters } of this.#indexed.splice(0, ready)) for (const waiter of waiters) waiter.done(null);
   }
 
-  /** Asks anew what got no answer, answers what is overdue, and returns how many reads that were. */
+  /**
+   * Requeues the reads whose request got no response, and fails those past their deadline. Returns the number of failed
+   * reads.
+   */
   expire(now: number): number {
     for (const [id, request] of this.#inFlight) {
       if (now - request.sentAt < RETRY_INTERVAL_MS) continue;

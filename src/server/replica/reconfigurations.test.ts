@@ -9,7 +9,7 @@ const plan = (): Reconfiguration => ({
   isFinalOnDisk: false,
 });
 
-test("at a stop a change that was proposed is of unknown outcome, one that waits did not happen", () => {
+test("stop fails a proposed change with TIMEOUT and a queued change with SERVER_STOPPED", () => {
   const proposed: number[] = [];
   const reconfigurations = new Reconfigurations((input) => "id" in input && proposed.push(input.id));
   const errorCodes: (string | undefined)[] = [];

@@ -1,6 +1,7 @@
 /**
- * Changes of membership that wait for the engine, which takes one at a time: each is proposed when the one before it is
- * done, proposed again while the engine is not ready for it, and answered when its entry is applied, or certain to be.
+ * Queue of membership changes, because the engine accepts only one at a time. Each change is proposed when the previous
+ * one has finished, and is retried while the engine is not ready for it. It completes when its entry is applied or is
+ * certain to be applied.
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -8,24 +9,27 @@ import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { Input, Refusal } from "../consensus/engine.ts";
 import type { MembershipChange } from "../consensus/membership.ts";
 
-/** What the engine is asked, made from the members as they are when its turn has come. */
+/** The change to propose to the engine, computed from the current members when it reaches the head of the queue. */
 export interface Reconfiguration {
   readonly change: MembershipChange;
   readonly context: Uint8Array;
-  /** Nothing can undo it once it is on this member's disk: no quorum, before or after the change, is without this member. */
+  /**
+   * True if the change cannot be lost once it is on this member's disk, because every quorum before and after the
+   * change includes this member.
+   */
   readonly isFinalOnDisk: boolean;
 }
 
 interface PendingChange {
   readonly plan: () => Reconfiguration;
-  /** Of the last proposal. */
+  /** The context of the most recent proposal. */
   context: Uint8Array;
   isFinalOnDisk: boolean;
-  /** Of its entry; 0: it has none. */
+  /** Log index of the change's entry, or 0 if it has not been appended. */
   index: number;
   readonly done: (error: QuorateError | null) => void;
   readonly deadline: number;
-  /** Of the proposal under way; 0: not proposed. */
+  /** ID of the proposal in flight, or 0 if there is none. */
   id: number;
 }
 
@@ -40,12 +44,15 @@ export class Reconfigurations {
     this.#step = step;
   }
 
-  /** `plan` throws a QuorateError if the change is not possible, or not any more. */
+  /** Queues a change. `plan` must throw a QuorateError if the change is not valid at the time it is called. */
   add(plan: () => Reconfiguration, done: (error: QuorateError | null) => void, deadline: number): void {
     this.#queue.push({ plan, context: new Uint8Array(0), isFinalOnDisk: false, index: 0, done, deadline, id: 0 });
   }
 
-  /** Proposes the first, if it is not under way, and answers what is certain by now, or overdue. */
+  /**
+   * Completes a change that is final on disk, fails those past their deadline, and proposes the first in the queue
+   * unless it is already in flight.
+   */
   run(now: number, nextId: () => number, durableIndex: number): void {
     if (this.#queue.length === 0) return;
     const certain = this.#queue.find(({ isFinalOnDisk, index }) => isFinalOnDisk && index > 0 && index <= durableIndex);
@@ -67,7 +74,7 @@ export class Reconfigurations {
     }
   }
 
-  /** The engine gave a change this place in its log. */
+  /** Records the log index at which the engine appended a change. */
   accepted(id: number, index: number): void {
     const pending = this.#queue.find((candidate) => candidate.id === id);
     if (pending !== undefined) pending.index = index;
@@ -84,13 +91,16 @@ export class Reconfigurations {
     this.#finish(pending, refusalError(reason, detail));
   }
 
-  /** The entry with this context was applied. */
+  /** Completes the change whose entry, identified by `context`, has been applied. */
   applied(context: Uint8Array): void {
     const pending = this.#queue.find((candidate) => candidate.id !== 0 && isEqual(candidate.context, context));
     if (pending !== undefined) this.#finish(pending, null);
   }
 
-  /** One that was proposed may be committed by others yet: nobody here will know. */
+  /**
+   * Fails all changes. A change that was already proposed fails with a timeout, because other members may still commit
+   * it.
+   */
   stop(): void {
     const all = this.#queue;
     this.#queue = [];

@@ -26,13 +26,13 @@ test("the recovered auth revision continues from the snapshot's", () => {
 });
 
 for (const snapshotEntries of [3, 10_000]) {
-  test(`a member that starts cut off knows who may do what (a snapshot each ${snapshotEntries} entries)`, async () => {
+  test(`a member that restarts without a quorum recovers its users and roles (snapshot every ${snapshotEntries} entries)`, async () => {
     const cluster = await TestCluster.bootstrap([1n, 2n, 3n], { snapshotEntries, catchUpEntries: 0 });
     const leader = await cluster.leader();
     await cluster.run(leader, put("a", "1"));
     for (const change of enableAuthChanges)
       assert.equal((await cluster.run(leader, { type: "auth", change })).type, "done");
-    // Nobody has said for whom it is: it has no effect, there or here.
+    // This command has no principal, so it must have no effect on either the keyspace or the recovered auth state.
     const refused = await cluster.run(leader, { type: "auth", change: { operation: Op.disable } });
     assert.equal(refused.type, "error");
     for (const id of cluster.members.keys()) cluster.crash(id);

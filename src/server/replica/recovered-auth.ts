@@ -1,4 +1,4 @@
-/** Who may do what as far as the disk of a member knows, before its state machine has caught up with it. */
+/** The auth state recovered from a member's disk, used until its state machine has caught up. */
 import { type Entry, EntryKind, type Position } from "../consensus/engine.ts";
 import type { Auth, AuthRegistry } from "../state-machine/auth/auth.ts";
 import { CommandKind, clusterCommand, kindOf } from "../state-machine/command.ts";
@@ -6,19 +6,21 @@ import { Keyspace } from "../state-machine/keyspace.ts";
 import { decodeBatch } from "./batch.ts";
 
 /**
- * Users and roles of the snapshot, and of the entries behind it, whether these are known to be committed or not: who is cut
- * off when it starts would else serve everybody, or whose rights were taken away.
+ * Users and roles from the snapshot and from the log entries after it, whether or not those are known to be committed.
+ * Without this, a member that starts while partitioned could serve unauthenticated clients, or users whose permissions
+ * were revoked.
  */
 export class RecoveredAuth {
-  /** Null: the keyspace has all of it. */
+  /** Null if the keyspace already includes every recovered auth change. */
   #auth: AuthRegistry | null = null;
-  /** Of the last change. */
+  /** Log position of the last recovered auth change. */
   #lastChange: Position = { epoch: 0, index: 0 };
 
   constructor(snapshot: AuthRegistry, entries: readonly Entry[]) {
     const users = new Keyspace();
     for (const change of snapshot.changes()) users.apply(clusterCommand({ type: "auth", change }));
-    // The snapshot's changes are fewer than those that led to it. A lower revision would make old JWTs current again.
+    // Rebuilding the snapshot's state takes fewer changes than the original history, so restore its revision. A lower
+    // revision would make old JWTs valid again.
     (users.auth as Auth).revision = snapshot.revision;
     for (const entry of entries) {
       if (entry.kind !== EntryKind.command) continue;
@@ -31,14 +33,15 @@ export class RecoveredAuth {
     }
   }
 
-  /** Null once the state machine has caught up. Asked for with each call of a client. */
+  /** The recovered auth state, or null once the state machine has caught up. Read on every client request. */
   get auth(): AuthRegistry | null {
     return this.#auth;
   }
 
-  /** The state machine stands here. */
+  /** Called with the position that the state machine has applied. */
   applied({ epoch, index }: Position): void {
-    // Behind an entry of a later leader comes nothing that was on this disk alone.
+    // Once an entry of a later epoch is applied, the recovered entries that are still unapplied will never be
+    // committed.
     if (index >= this.#lastChange.index || epoch > this.#lastChange.epoch) this.#auth = null;
   }
 }

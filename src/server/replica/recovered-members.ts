@@ -1,11 +1,12 @@
-/** Who the members are as far as the disk of one of them knows, before its engine and its state machine have started. */
+/** The member list recovered from a member's disk, used before its engine and state machine have started. */
 import { type Entry, EntryKind } from "../consensus/engine.ts";
 import { decodeMembershipEntry } from "../consensus/membership.ts";
 import { decodeMemberContext, type Member, type MemberRegistry, Members } from "../state-machine/members.ts";
 
 /**
- * Members of the snapshot and of the entries behind it, whether these are known to be committed or not: after a crash of
- * all members nobody may know that, and they have to find each other to find out. Who was removed is still among them.
+ * Returns the members from the snapshot and from the log entries after it, whether or not those are known to be
+ * committed. After all members crash, none may know the commit index, and they must connect to each other to establish
+ * it. Removals in those entries are ignored.
  */
 export function recoveredMembers(snapshot: MemberRegistry, entries: readonly Entry[]): Member[] {
   const members = new Members();

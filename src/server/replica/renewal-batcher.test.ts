@@ -5,7 +5,7 @@ import { FrameKind } from "../peers/transport.ts";
 import { confirmableEpoch, confirmsLeadership } from "./follower-confirmation.ts";
 import { TestCluster } from "./testing/replica-cluster.ts";
 
-/** Leases 10 to 12, whose TTL equals their ID. */
+/** Starts a cluster with leases 10 to 12, each with a TTL equal to its ID. */
 async function withLeases() {
   const cluster = await TestCluster.bootstrap([1n, 2n, 3n]);
   const leader = await cluster.leader();
@@ -30,7 +30,7 @@ test("concurrent renewals on the leader share one heartbeat round", async () => 
   assert.equal(replica.counters.readIndexes, 1);
 });
 
-test("only a trusted voter of the same epoch confirms a leader that it forms a quorum with", async () => {
+test("a follower confirms the leadership only if it is a trusted voter in the same epoch and forms a quorum with the leader", async () => {
   const { cluster, leader, follower } = await withLeases();
   const status = cluster.replica(leader).status().engine;
   const { epoch, membership, peers } = status;
@@ -52,7 +52,7 @@ test("only a trusted voter of the same epoch confirms a leader that it forms a q
   assert.equal(confirmableEpoch({ ...cluster.replica(follower).status().engine, untrusted: true }), 0);
 });
 
-test("thousands of the longest IDs are split to fit the request limit", async () => {
+test("thousands of renewals with maximum-length IDs are split to fit the request size limit", async () => {
   const { cluster, renew, requests } = await withLeases();
   const ttls = await cluster.settle(renew([...Array<bigint>(4_999).fill(-(2n ** 63n)), 11n]));
   assert.deepEqual([requests(), ttls[0], ttls.at(-1)], [5, 0, 11]);
@@ -69,7 +69,7 @@ test("a renewal does not wait for an earlier one to return from a distant leader
   assert.deepEqual(await cluster.settle(Promise.all([first, second])), [[10], [11]]);
 });
 
-test("a leader that does not know batches is offered one, and then asked for each lease", async () => {
+test("if the leader does not support batches, one batch is attempted and then each lease is renewed separately", async () => {
   const { cluster, renew, requests } = await withLeases();
   const send = cluster.network.send.bind(cluster.network);
   // An older leader ignores the field.

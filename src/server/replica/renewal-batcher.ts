@@ -4,7 +4,10 @@ import type { LeaseId } from "../../shared/wire/kv.ts";
 
 /** Keeps a batch within the size limit of a request between members. */
 const MAX_BATCH = 1_000;
-/** How long a batch waits for the one before it. A distant or unreachable leader must not serialize them. */
+/**
+ * Maximum time that a batch waits for the previous one, so that a distant or unreachable leader does not serialize the
+ * batches.
+ */
 const MAX_WAIT_MS = 2;
 
 /** Returns the TTL of each lease in order, or a promise for a renewal that takes longer than the others. */

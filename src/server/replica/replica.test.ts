@@ -12,7 +12,7 @@ async function startThreeMembers(options = {}): Promise<{ cluster: TestCluster; 
   return { cluster, leader, followers: THREE.filter((id) => id !== leader) };
 }
 
-test("a write through any member is read by a linearizable read through any other", async () => {
+test("a write through any member is visible to a linearizable read through any member", async () => {
   const { cluster } = await startThreeMembers();
   for (const writer of THREE) {
     const result = await cluster.run(writer, put(`k${writer}`, `v${writer}`));
@@ -21,7 +21,7 @@ test("a write through any member is read by a linearizable read through any othe
   }
 });
 
-test("linearizable reads are answered between continents, too", async () => {
+test("linearizable reads complete within a second with 160 ms of network latency", async () => {
   const { cluster } = await startThreeMembers();
   cluster.network.delayMs = 160;
   await cluster.timeline.run(2_000, () => false);
@@ -34,14 +34,14 @@ test("linearizable reads are answered between continents, too", async () => {
   }
 });
 
-test("a cluster of one works alone", async () => {
+test("a single-member cluster serves writes and reads", async () => {
   const cluster = await TestCluster.bootstrap([7n]);
   await cluster.leader();
   assert.equal((await cluster.run(7n, put("a", "1"))).type, "put");
   assert.equal(await cluster.read(7n, "a"), "1");
 });
 
-test("commands of one turn travel as one entry", async () => {
+test("commands proposed in one event-loop iteration share one log entry", async () => {
   const { cluster, leader } = await startThreeMembers();
   const before = cluster.replica(leader).status().engine.lastIndex;
   const results = Array.from({ length: 100 }, (_, i) => cluster.propose(leader, put(`k${i}`, "v")));
@@ -53,12 +53,13 @@ test("commands of one turn travel as one entry", async () => {
   );
 });
 
-test("when the leader dies, a write that waits is answered by its successor, applied exactly once", async () => {
+test("a write pending when the leader crashes succeeds under the next leader and is applied exactly once", async () => {
   const { cluster, leader, followers } = await startThreeMembers();
   const [follower] = followers;
   assert(follower !== undefined);
   await cluster.run(follower, put("a", "0"));
-  // Forwarded to a leader that dies before it can answer: in its log, on nobody's, or on a follower's.
+  // Vary the time of the crash, so that the forwarded write is in no log, only in the leader's, or also in a
+  // follower's.
   for (const waitMs of [0, 1, 2, 3, 4]) {
     const current = await cluster.leader();
     const proposer = THREE.find((id) => id !== current) ?? 0n;
@@ -75,7 +76,7 @@ test("when the leader dies, a write that waits is answered by its successor, app
   assert.equal(kvs[0]?.version, 6, "six puts, each exactly once");
 });
 
-test("a minority refuses writes and linearizable reads, and takes up again when healed", async () => {
+test("a partitioned leader fails writes and linearizable reads, and catches up when the partition heals", async () => {
   const { cluster, leader, followers } = await startThreeMembers();
   await cluster.run(leader, put("a", "old"));
   cluster.network.isolate(leader);
@@ -99,7 +100,7 @@ test("acknowledged writes survive the crash of all members at once", async () =>
   for (let i = 0; i < 20; i++) assert.equal(await cluster.read(1n, `k${i}`), `v${i}`);
 });
 
-test("a member starts from its snapshot and the log behind it", async () => {
+test("a restarted member recovers from its snapshot and the log entries after it", async () => {
   const { cluster, leader } = await startThreeMembers({ snapshotEntries: 10, catchUpEntries: 0 });
   for (let i = 0; i < 35; i++) await cluster.run(leader, put(`k${i}`, `v${i}`));
   const { disk } = cluster.member(leader);
@@ -111,7 +112,7 @@ test("a member starts from its snapshot and the log behind it", async () => {
   for (let i = 0; i < 35; i++) assert.equal(await cluster.read(leader, `k${i}`), `v${i}`);
 });
 
-test("a member that missed too much gets a snapshot in chunks while writes go on", async () => {
+test("a member that is too far behind receives a snapshot in chunks while writes continue", async () => {
   const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 10, catchUpEntries: 2 });
   const [lagging] = followers;
   assert(lagging !== undefined);
@@ -127,7 +128,7 @@ test("a member that missed too much gets a snapshot in chunks while writes go on
   assert(chunks.length > 10, `${chunks.length} chunks`);
 });
 
-test("a member arrives though the next snapshots are taken before it has the first", async () => {
+test("a lagging member catches up even if the leader takes newer snapshots during the transfer", async () => {
   const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 20, catchUpEntries: 5 });
   const [lagging] = followers;
   assert(lagging !== undefined);
@@ -144,7 +145,7 @@ test("a member arrives though the next snapshots are taken before it has the fir
   assert(applied > commit - 100, `${applied} of ${commit} entries`);
 });
 
-test("a member without room for a snapshot is not sent it over and over", async () => {
+test("the leader backs off from sending a snapshot to a member whose disk is full", async () => {
   const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 10, catchUpEntries: 2 });
   const [lagging] = followers;
   assert(lagging !== undefined);
@@ -166,7 +167,7 @@ test("a member without room for a snapshot is not sent it over and over", async 
   assert.equal(await cluster.read(lagging, "a"), "29");
 });
 
-test("a leader whose snapshot is damaged takes another for who needs it", async () => {
+test("a leader whose snapshot is damaged takes a new one for a lagging member", async () => {
   const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 20, catchUpEntries: 2 });
   const [lagging] = followers;
   assert(lagging !== undefined);
@@ -186,19 +187,19 @@ test("a leader whose snapshot is damaged takes another for who needs it", async 
   assert.equal(await readWithRetries(cluster, lagging, "a"), "last");
 });
 
-/** A key as a member has it once it can answer reads. */
+/** Reads a key through a member, retrying while it catches up. Returns undefined if all attempts fail. */
 async function readWithRetries(cluster: TestCluster, id: bigint, key: string): Promise<string | undefined> {
   for (let i = 0; i < 5; i++) {
     try {
       return await cluster.read(id, key);
     } catch {
-      // It is still waiting for its snapshot.
+      // The member is still waiting for its snapshot.
     }
   }
   return undefined;
 }
 
-test("a snapshot's transfer goes on where the link broke", async () => {
+test("a snapshot transfer resumes where it stopped after the connection breaks", async () => {
   const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 10, catchUpEntries: 2 });
   const [lagging] = followers;
   assert(lagging !== undefined);
@@ -216,7 +217,7 @@ test("a snapshot's transfer goes on where the link broke", async () => {
   assert(chunks() < all * 1.5, `${chunks()} chunks for ${all}: it started over`);
 });
 
-test("a lease expires through the log, with its keys; a kept one does not", async () => {
+test("an expired lease is revoked with its keys on all members, and a renewed lease is not", async () => {
   const { cluster, leader, followers } = await startThreeMembers();
   const [follower] = followers;
   assert(follower !== undefined);
@@ -238,7 +239,7 @@ test("a lease expires through the log, with its keys; a kept one does not", asyn
   assert.equal(left?.grantedTtl, 2);
 });
 
-test("leases survive a change of leader with a full term", async () => {
+test("a new leader restarts each lease with its full TTL", async () => {
   const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, { type: "leaseGrant", id: 5n, ttl: 10 });
   await cluster.run(leader, put("a", "v", 5n));
@@ -251,7 +252,7 @@ test("leases survive a change of leader with a full term", async () => {
   assert.equal(cluster.local(successor, "a"), undefined);
 });
 
-test("leadership is handed over on request", async () => {
+test("transferLeadership makes the target the leader, and fails on a follower", async () => {
   const { cluster, leader, followers } = await startThreeMembers();
   const [to] = followers;
   assert(to !== undefined);
@@ -260,7 +261,7 @@ test("leadership is handed over on request", async () => {
   await assert.rejects(cluster.settle(cluster.replica(leader).transferLeadership(to)), /not leader/);
 });
 
-test("a member is added as a learner, promoted when it has the log, and removed", async () => {
+test("a member is added as a learner, promoted once it has caught up, and removed", async () => {
   const { cluster, leader, followers } = await startThreeMembers();
   const [follower] = followers;
   assert(follower !== undefined);
@@ -300,7 +301,7 @@ test("a leader that is removed commits its removal and leaves", async () => {
   assert.equal((await cluster.run(other, put("a", "v"))).type, "put");
 });
 
-test("history over its budget is compacted by the leader, on all members alike", async () => {
+test("the leader compacts history that exceeds its budget, to the same revision on all members", async () => {
   const { cluster, leader } = await startThreeMembers({ historyBudgetBytes: 20_000 });
   for (let i = 0; i < 100; i++) await cluster.run(leader, put("a", "x".repeat(1_000)));
   await cluster.timeline.run(3_000);
@@ -310,7 +311,7 @@ test("history over its budget is compacted by the leader, on all members alike",
   for (const id of THREE) assert(cluster.replica(id).keyspace.historyBytes <= 20_000);
 });
 
-test("a watcher is told of a write that is compacted in the same slice", async () => {
+test("a watcher receives a write that is compacted in the same slice", async () => {
   const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, put("a", "1"));
   const received: string[] = [];
@@ -329,7 +330,7 @@ test("a watcher is told of a write that is compacted in the same slice", async (
   assert.deepEqual(received, ["2", "3", "4"]);
 });
 
-test("a renewal of a checkpointed lease is answered when the old checkpoint is forgotten", async () => {
+test("renewing a checkpointed lease returns only after the old checkpoint is cleared", async () => {
   const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, { type: "leaseGrant", id: 5n, ttl: 600 });
   await cluster.timeline.run(301_000);
@@ -338,7 +339,7 @@ test("a renewal of a checkpointed lease is answered when the old checkpoint is f
   assert.equal(cluster.replica(leader).keyspace.leases.get(5n)?.remainingTtl, 0);
 });
 
-test("a link to the leader that breaks and comes back within its epoch loses no forwarded write", async () => {
+test("no forwarded write is lost if the connection to the leader breaks and is restored within the epoch", async () => {
   for (const down of [1, 10, 50, 200]) {
     const { cluster, leader, followers } = await startThreeMembers();
     const [follower] = followers;
@@ -356,14 +357,15 @@ test("a link to the leader that breaks and comes back within its epoch loses no 
   }
 });
 
-test("a leader that was deposed revokes nothing any more", async () => {
+test("a deposed leader does not revoke a lease that its successor has renewed", async () => {
   const { cluster, leader, followers } = await startThreeMembers();
   const [follower] = followers;
   assert(follower !== undefined);
   await cluster.run(leader, { type: "leaseGrant", id: 5n, ttl: 4 });
   await cluster.run(leader, put("lock", "held", 5n));
   cluster.network.isolate(leader);
-  // The others elect a leader, which gives the lease its full time; the old one lets it expire alone.
+  // The other members elect a new leader, which restarts the lease's TTL. The lease expires only on the partitioned old
+  // leader.
   for (let i = 0; i < 8; i++) {
     await cluster.timeline.run(1_000);
     if (i >= 2) await cluster.settle(cluster.replica(follower).renewLease(5n));
@@ -373,7 +375,7 @@ test("a leader that was deposed revokes nothing any more", async () => {
   assert.equal(await cluster.read(follower, "lock"), "held");
 });
 
-test("a renewal that was asked of a leader which loses its place is answered by the next one", async () => {
+test("a renewal sent to a leader that is then deposed is served by the next leader", async () => {
   const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, { type: "leaseGrant", id: 5n, ttl: 60 });
   cluster.network.isolate(leader);
@@ -383,7 +385,7 @@ test("a renewal that was asked of a leader which loses its place is answered by 
   assert.equal(await cluster.settle(renewal), 60);
 });
 
-test("members are planned one after the other: two at once with one address are not both added", async () => {
+test("membership changes are validated one at a time, so only one of two concurrent additions with the same URL succeeds", async () => {
   const { cluster, leader } = await startThreeMembers();
   for (const id of THREE) await cluster.run(id, { type: "memberAttributes", id, name: `m${id}`, clientUrls: [] });
   const add = { type: "add", peerUrls: ["http://127.0.0.1:4000"], learner: true } as const;
@@ -396,7 +398,7 @@ test("members are planned one after the other: two at once with one address are 
   assert.equal(cluster.replica(leader).keyspace.members.list().length, 4);
 });
 
-test("an address that cannot be used is refused, and one in the log stops nobody", async () => {
+test("an invalid peer URL is rejected, and one that is already in the log does not stop the cluster", async () => {
   const { cluster, leader } = await startThreeMembers();
   for (const peerUrls of [["ftp://h:2380"], ["h:2380"], [""], []]) {
     const add = { type: "add", peerUrls, learner: true } as const;
@@ -406,7 +408,7 @@ test("an address that cannot be used is refused, and one in the log stops nobody
   assert.equal((await cluster.run(leader, put("a", "1"))).type, "put");
 });
 
-test("what is kept for members that lag is bounded in bytes, not only in entries", async () => {
+test("the entries kept for lagging members are limited by size as well as by count", async () => {
   const { cluster, leader } = await startThreeMembers({ snapshotEntries: 20, catchUpBytes: 5_000_000 });
   const big = "x".repeat(1_000_000);
   for (let i = 0; i < 45; i++) await cluster.run(leader, put("a", big));
@@ -414,7 +416,7 @@ test("what is kept for members that lag is bounded in bytes, not only in entries
   assert(lastIndex - firstIndex < 26, `entries ${firstIndex} to ${lastIndex} are held`);
 });
 
-test("a second member is added, and named, before it runs: without it nothing can be committed", async () => {
+test("adding a second voter succeeds and lists it before it starts, although the change cannot commit without it", async () => {
   const cluster = await TestCluster.bootstrap([1n]);
   await cluster.leader();
   const replica = cluster.replica(1n);

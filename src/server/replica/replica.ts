@@ -1,15 +1,15 @@
 /**
- * One member's part in one group: the place where an engine's effects are carried out.
+ * One member's replica of one group. It drives the consensus engine and executes the engine's effects.
  *
- * All that happens in one turn of the event loop (frames, requests, finished writes) is fed to the engine first; at the
- * end of the turn its effects are taken once and carried out as one batch:
+ * All inputs of one event-loop iteration (frames, requests, completed writes) are fed to the engine first. At the end
+ * of the iteration, the effects are collected once and executed as one batch:
  *
- *     inputs ─▶ engine ─▶ effects ─┬▶ peers (what promises nothing yet)   ┐ at the same time
- *                                  ├▶ disk ─▶ durable ─▶ peers (what does)┘
- *                                  └▶ committed ─▶ keyspace ─▶ answers, watchers
+ *     inputs ─▶ engine ─▶ effects ─┬▶ peers (messages that need no write)           ┐ in parallel
+ *                                  ├▶ disk ─▶ durable ─▶ peers (messages that do)   ┘
+ *                                  └▶ committed ─▶ keyspace ─▶ responses, watchers
  *
- * It talks to the world through the ports of `environment.ts` only, so that the simulator can be the world. It must not
- * know which engine runs, nor anything of gRPC or HTTP.
+ * The replica does IO only through the interfaces in `environment.ts`, so that it can run in the simulator. It must not
+ * depend on a specific engine, or on gRPC or HTTP.
  */
 
 import type { Clock, ClusterId, Logger, MemberId } from "../../environment.ts";
@@ -47,7 +47,7 @@ import { Scheduler } from "./scheduler.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Transfers } from "./transfers.ts";
 
-/** Changes replayed to lagging watchers, and records of compacted history dropped, in one turn. */
+/** Limits per event-loop iteration on the changes replayed to lagging watchers and on the compacted records dropped. */
 const CATCH_UP_CHANGES = 5_000;
 const SWEEP_RECORDS = 2_000;
 
@@ -81,7 +81,10 @@ export class GroupReplica implements Replica {
   readonly #scheduler: Scheduler;
   #nextId = 1;
   #isIterating = false;
-  /** The engine has had an input since it was asked for its effects; a new one has things to say, too. */
+  /**
+   * True if the engine has received an input since its effects were last collected. Initially true, because a new
+   * engine has effects too.
+   */
   #mayHaveEffects = true;
   #stopped = false;
   #diskFull = false;
@@ -232,7 +235,7 @@ export class GroupReplica implements Replica {
     this.#options.events.failed(error);
   }
 
-  // ── What happens to a replica ──────────────────────────────────────────────────────────────────────────────────────
+  // ── Network and disk events ────────────────────────────────────────────────────────────────────────────────────────
 
   frame(from: MemberId, kind: FrameKind, payload: Uint8Array): void {
     if (this.#stopped) return;
@@ -269,13 +272,13 @@ export class GroupReplica implements Replica {
     this.#step({ type: "linkLost", peer });
   }
 
-  /** Writes up to this number are on disk. */
+  /** Called when all writes up to number `write` are durable. */
   durable(write: number): void {
     if (this.#stopped) return;
     this.#stepWithoutWake({ type: "durable", write });
     this.#backpressure.durable(write);
     this.#outbox.written(this.#backpressure.lastAcknowledgeableWrite(this.#leaderTracker.hasLeader));
-    // A peer waits for this; the rest of the turn can wait.
+    // Flush before the rest of the iteration, because a peer is waiting for the acknowledgement.
     this.#transport.flush();
     this.#runIteration();
   }
@@ -284,7 +287,7 @@ export class GroupReplica implements Replica {
     this.#diskFull = isFull;
   }
 
-  // ── What those above ask ───────────────────────────────────────────────────────────────────────────────────────────
+  // ── The Replica interface ──────────────────────────────────────────────────────────────────────────────────────────
 
   propose(command: Uint8Array, done: (result: CommandResult) => void, options: ProposeOptions = {}): void {
     if (!this.#stopped && this.#proposer.add(command, done, this.#deadline(options), options))
@@ -348,15 +351,15 @@ export class GroupReplica implements Replica {
     return this.#clock.now() + (timeoutMs ?? this.#options.callTimeoutMs);
   }
 
-  // ── A turn ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── One iteration ──────────────────────────────────────────────────────────────────────────────────────────────────
 
   #step(input: Input): void {
     this.#stepWithoutWake(input);
-    // A turn under way takes the effects itself.
+    // An iteration that is already running collects the effects itself.
     if (!this.#isIterating) this.#scheduler.wake();
   }
 
-  /** For who takes a turn right after it. */
+  /** Steps the engine without scheduling an iteration. The caller must run one afterwards, or schedule it. */
   #stepWithoutWake(input: Input): void {
     if (this.#stopped) return;
     this.#mayHaveEffects = true;
@@ -374,7 +377,7 @@ export class GroupReplica implements Replica {
       const now = this.#clock.now();
       this.#feed(now);
       this.#drain(now);
-      // One slice: what is left comes in the next turn, after heartbeats and requests.
+      // Apply only one slice. The rest is applied in the next iteration, after heartbeats and requests.
       if (this.#apply()) this.#drain(now);
       this.#transport.flush();
     } catch (error) {
@@ -384,7 +387,10 @@ export class GroupReplica implements Replica {
     }
   }
 
-  /** What the engine refuses or answers may lead to further inputs: until it has had none since it was asked. */
+  /**
+   * Executes the engine's effects. They can cause further inputs, so this repeats until the engine has received no new
+   * input.
+   */
   #drain(now: number): void {
     while (this.#mayHaveEffects && !this.#stopped) {
       this.#mayHaveEffects = false;
@@ -392,7 +398,7 @@ export class GroupReplica implements Replica {
     }
   }
 
-  /** Hands what waits here to the engine, or to the leader. */
+  /** Submits pending reads, membership changes and commands to the engine, or forwards commands to the leader. */
   #feed(now: number): void {
     if (this.#reads.isDue(now) && this.#engine.status.leader !== 0n) {
       const id = this.#nextId++;
@@ -408,7 +414,7 @@ export class GroupReplica implements Replica {
     if (effects.installSnapshot !== null) this.#applier.install(effects.installSnapshot);
     this.#outbox.post(effects.messages);
     if (effects.write !== null) {
-      // The peers first: their disks are to work at the same time as ours.
+      // Send to the peers first, so that their disk writes run in parallel with the local one.
       this.#transport.flush();
       this.counters.logBytes += this.#backpressure.recordWrite(effects.write);
       this.#options.storage.write(effects.write);
@@ -430,7 +436,10 @@ export class GroupReplica implements Replica {
     else if (!this.#transfers.refused(id, reason)) this.#reconfigurations.refused(id, reason, detail, now);
   }
 
-  /** Applies a slice of what is committed; true if the engine should be asked again. */
+  /**
+   * Applies one slice of committed entries. Returns true if the applied index advanced, in which case the engine may
+   * have new effects.
+   */
   #apply(): boolean {
     const before = this.#applier.index;
     if (this.#snapshots.limitRetainedHistory() && this.#applier.run()) this.#scheduler.wake();
@@ -483,7 +492,10 @@ export class GroupReplica implements Replica {
     this.#leaderTracker.notifyListeners();
   }
 
-  /** Leases are counted down by a leader whose state includes all that its predecessors committed. */
+  /**
+   * Starts counting down leases once this member is the leader and has applied all entries committed by earlier
+   * leaders.
+   */
   #promoteIfLeading(): void {
     const { role, epoch } = this.#engine.status;
     if (role === "leader" && this.#applier.epoch === epoch) this.#leasing.promote();

@@ -1,4 +1,4 @@
-/** The compacted history that frozen images retain stays within `maxStateBytes`. */
+/** Tests that the compacted history retained by frozen keyspaces stays within `maxStateBytes`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { put, TestCluster } from "./testing/replica-cluster.ts";

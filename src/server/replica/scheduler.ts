@@ -1,15 +1,17 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 
 export interface SchedulerEvents {
-  /** Something happened: the end of this turn of the event loop is there. */
+  /** Called at the end of an event-loop iteration in which `wake` was called. */
   iteration(): void;
-  /** Another tick's time has passed. */
+  /** Called once per tick interval. */
   tick(): void;
-  /** The time is there that `wakeAt` was given. */
+  /** Called at the time passed to `wakeAt`. */
   earlyTick(): void;
 }
 
-/** When a replica takes its turns: where something happened, at each tick, and when its engine wants to be told the time. */
+/**
+ * Schedules a replica's work: an iteration after new input, regular ticks, and early ticks that the engine requests.
+ */
 export class Scheduler {
   readonly #clock: Clock;
   readonly #tickMs: number;
@@ -26,21 +28,21 @@ export class Scheduler {
     this.#events = events;
   }
 
-  /** The first tick comes at once. */
+  /** Starts the regular ticks. The first tick runs immediately. */
   start(): void {
     if (this.#isStopped) return;
     this.#ticker = this.#clock.after(this.#tickMs, () => this.start());
     this.#events.tick();
   }
 
-  /** No event comes any more. */
+  /** Cancels the timers and any scheduled iteration. */
   stop(): void {
     this.#isStopped = true;
     this.#ticker?.cancel();
     this.#earlyTimer?.cancel();
   }
 
-  /** One turn follows, however often this was called before it. */
+  /** Schedules an iteration. Repeated calls before it runs are coalesced. */
   wake(): void {
     if (this.#isIterationScheduled || this.#isStopped) return;
     this.#isIterationScheduled = true;
@@ -50,7 +52,10 @@ export class Scheduler {
     });
   }
 
-  /** The engine wants to be told the time sooner than the next regular tick; an earlier timer stays, and the turn that it causes asks again. */
+  /**
+   * Schedules a tick before the next regular one, as requested by the engine. If an earlier timer is already set, it is
+   * kept, and the engine repeats its request when that timer fires.
+   */
   wakeAt(time: number, now: number): void {
     if (this.#earlyTimer !== null && this.#earlyAt <= time) return;
     this.#earlyTimer?.cancel();

@@ -1,18 +1,18 @@
 /**
- * The two frames of a snapshot's transfer, little endian:
+ * The two frame types of a snapshot transfer. Numbers are little endian.
  *
  *     chunk:  u64 index | u64 epoch | u64 size | u64 offset | u16 length, membership | content from offset on
  *     ack:    u64 index | u64 epoch | u64 offset | u8 state
  *
- * (index, epoch) names the transfer, `offset` in an ack is what the receiver has on disk: a sender that was cut off
- * goes on from there.
+ * (index, epoch) identifies the transfer. `offset` in an ack is the number of bytes that the receiver has, so a sender
+ * whose connection broke resumes from there.
  */
 import type { SnapshotMeta } from "../consensus/engine.ts";
 import { decodeMembership, encodeMembership } from "../consensus/membership.ts";
 
 export interface SnapshotChunk {
   readonly meta: SnapshotMeta;
-  /** Bytes of the whole content. */
+  /** Total size of the snapshot, in bytes. */
   readonly size: number;
   readonly offset: number;
   readonly content: Uint8Array;
@@ -20,11 +20,11 @@ export interface SnapshotChunk {
 
 /** Numbers are part of the wire format. */
 export const AckState = {
-  /** Go on from `offset`. */
+  /** The sender should continue from `offset`. */
   more: 0,
-  /** All is there and checked, or not needed any more. */
+  /** The snapshot is complete and verified, or the receiver does not need it. */
   done: 1,
-  /** It cannot be taken now. */
+  /** The receiver cannot accept the snapshot at the moment. */
   refused: 2,
 } as const;
 export type AckState = (typeof AckState)[keyof typeof AckState];

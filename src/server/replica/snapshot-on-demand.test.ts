@@ -3,7 +3,10 @@ import { test } from "node:test";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { put, TestCluster } from "./testing/replica-cluster.ts";
 
-/** Adds a learner to a leader with a trimmed log. `before` precedes each snapshot. Returns the number of attempts. */
+/**
+ * Adds a learner to a leader with a trimmed log. `before` runs before each snapshot. Returns the number of snapshot
+ * attempts.
+ */
 async function join(before: (cluster: TestCluster, sinceMs: number) => Promise<void>): Promise<number> {
   const cluster = await TestCluster.bootstrap([1n], { catchUpBytes: 5_000 });
   await cluster.leader();
@@ -27,7 +30,7 @@ async function join(before: (cluster: TestCluster, sinceMs: number) => Promise<v
   return attempts;
 }
 
-test("a new member costs the leader one snapshot, even if it takes many heartbeats", async () => {
+test("the leader takes only one snapshot for a new member, even if that takes many heartbeat intervals", async () => {
   assert.equal(await join(({ clock }) => new Promise((resolve) => clock.after(2_000, resolve))), 1);
 });
 

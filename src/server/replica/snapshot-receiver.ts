@@ -1,7 +1,7 @@
 /**
- * Takes a snapshot from the leader in chunks, writes it to the disk, and tells the engine when all of it is there.
- * One at a time; a newer one replaces an older one. Chunks that are not the next expected are answered with the offset
- * to go on from, so that duplicates and gaps (a broken link) cost nothing but the answer.
+ * Receives a snapshot from the leader in chunks, writes it to disk, and notifies the engine when it is complete. One
+ * snapshot is received at a time, and a newer one replaces an older one. An out-of-order chunk is acknowledged with the
+ * expected offset, so duplicates and gaps after a broken connection cost only that acknowledgement.
  */
 
 import type { Logger, MemberId } from "../../environment.ts";
@@ -16,9 +16,9 @@ interface IncomingSnapshot {
   readonly size: number;
   from: MemberId;
   writer: SnapshotWriter | null;
-  /** Taken so far, written or waiting to be. */
+  /** Bytes accepted so far, including those not written yet. */
   expectedOffset: number;
-  /** The work on it, one step behind the other. */
+  /** Promise chain that runs the disk operations in order. */
   work: Promise<void>;
   isFinished: boolean;
   onEnded?: ReturnType<TransferObserver>;
@@ -37,7 +37,7 @@ export class SnapshotReceiver {
     storage: SnapshotTarget;
     logger: Logger;
     ack: (to: MemberId, ack: SnapshotAck) => void;
-    /** All of it is on disk and checked. */
+    /** Called when the whole snapshot is on disk and verified. */
     received: (from: MemberId, meta: SnapshotMeta) => void;
     started?: TransferObserver;
   }) {
@@ -52,7 +52,7 @@ export class SnapshotReceiver {
     return this.#incoming !== null;
   }
 
-  /** `applied`: what this replica has already; an older snapshot is not needed. */
+  /** Handles a chunk. `applied` is this replica's applied index. A snapshot at or below it is not needed. */
   chunk(from: MemberId, chunk: SnapshotChunk, applied: number): void {
     if (this.#stopped) return;
     const { meta } = chunk;
@@ -69,11 +69,11 @@ export class SnapshotReceiver {
       return this.#sendAck(from, meta, incoming.expectedOffset, AckState.more);
     }
     incoming.expectedOffset += chunk.content.length;
-    // A copy: the frame's bytes belong to the link's buffer.
+    // Copy the content, because the frame's bytes belong to the connection's buffer.
     this.#enqueue(incoming, (content) => this.#write(incoming, content), new Uint8Array(chunk.content));
   }
 
-  /** The replica got here by the log: a transfer up to that index is not needed any more. */
+  /** Abandons the transfer if the replica has reached the snapshot's index through the log. */
   applied(index: number): void {
     if (this.#incoming !== null && this.#incoming.meta.index <= index) this.#abandon(this.#incoming);
   }

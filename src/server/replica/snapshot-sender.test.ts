@@ -12,11 +12,11 @@ const CHUNK_BYTES = 1 << 18;
 
 interface Fixture {
   readonly sender: SnapshotSender;
-  /** Answers the oldest `openSnapshot` that waits. */
+  /** Settles the oldest pending `openSnapshot` call. */
   readonly finishOpen: (reader: SnapshotReader | Error | null) => void;
   readonly sent: { to: bigint; index: number; ok: boolean }[];
   readonly frames: { count: number };
-  /** Offsets of chunks that are on their way, the oldest first. */
+  /** Offsets of the chunks in flight, oldest first. */
   readonly inFlight: number[];
   readonly timeline: Timeline;
 }
@@ -73,7 +73,7 @@ function reader(index: number, size = 10): SnapshotReader & { closed: number } {
 
 const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test("a snapshot that cannot be opened is a transfer that failed, and may be tried again", async () => {
+test("a snapshot that cannot be opened is reported as a failed transfer, and can be retried", async () => {
   const { sender, finishOpen, sent, frames } = setup();
   const started = sender.begin(2n, 5);
   finishOpen(new Error("input/output error"));
@@ -103,7 +103,7 @@ test("a stop while the snapshot is being opened ends the transfer and closes the
   );
 });
 
-test("a read that fails because its transfer is over keeps nobody from the next one", async () => {
+test("a read that fails after its transfer has ended does not delay the next transfer", async () => {
   const { sender, finishOpen, sent } = setup();
   const started = sender.begin(2n, 5);
   const read = Promise.withResolvers<Uint8Array>();
@@ -116,7 +116,7 @@ test("a read that fails because its transfer is over keeps nobody from the next 
   assert.equal(sender.isSendingTo(2n), false);
 });
 
-test("one that is too old is closed and not sent", async () => {
+test("a snapshot older than the requested index is closed and not sent", async () => {
   const { sender, finishOpen, sent } = setup();
   const started = sender.begin(2n, 5);
   const old = reader(4);
@@ -128,7 +128,7 @@ test("one that is too old is closed and not sent", async () => {
   assert.equal(await none, false);
 });
 
-test("a link that takes longer for a chunk than an acknowledgement is waited for is not filled with chunks sent again", async () => {
+test("a link that is slower than the acknowledgement timeout is not flooded with resent chunks", async () => {
   const { sender, finishOpen, sent, frames, inFlight, timeline } = setup();
   const started = sender.begin(2n, 5);
   const chunks = 40;
@@ -139,7 +139,7 @@ test("a link that takes longer for a chunk than an acknowledgement is waited for
     await timeline.run(1_000, () => false);
     sender.tick();
     await nextIteration();
-    // It carries a chunk in three seconds, in the order in which they were sent.
+    // The link delivers one chunk every three seconds, in the order sent.
     if (second % 3 > 0) continue;
     if (inFlight.shift() === expected) expected += CHUNK_BYTES;
     const state = expected === chunks * CHUNK_BYTES ? AckState.done : AckState.more;

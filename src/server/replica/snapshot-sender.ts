@@ -1,6 +1,7 @@
 /**
- * Streams the newest snapshot on disk to peers that are too far behind for the log: a few chunks ahead of what the
- * peer has acknowledged, so that memory stays bounded and heartbeats get through; taken up again where it broke.
+ * Streams the newest snapshot on disk to peers that are too far behind to catch up from the log. Only a few chunks are
+ * unacknowledged at a time, which bounds memory and lets heartbeats through. An interrupted transfer resumes from the
+ * last acknowledged offset.
  */
 
 import type { Clock, Logger, MemberId, Scheduled } from "../../environment.ts";
@@ -9,32 +10,37 @@ import type { GroupStorage, SnapshotReader } from "../persistence/storage.ts";
 import type { TransferObserver } from "./counters.ts";
 import { AckState, encodeChunk, type SnapshotAck } from "./snapshot-frames.ts";
 
-/** The most chunks sent and not acknowledged, per peer. */
+/** Maximum number of unacknowledged chunks per peer. */
 const WINDOW_CHUNKS = 8;
-/** How many times as long as at first an acknowledgement is waited for at most. */
+/** Maximum acknowledgement timeout, as a multiple of `resendMs`. */
 const MAX_TIMEOUT_FACTOR = 4;
-/** Without progress for so many times as long as it takes to send again, the transfer failed. */
+/** A transfer fails after this multiple of `resendMs` without progress. */
 const GIVE_UP_FACTOR = 15;
 /**
- * And a peer that refused (its disk is full, say), or could not be sent all, is left alone for so many: half a snapshot each
- * time costs both of them.
+ * Pause before a retry, as a multiple of `resendMs`, after the peer refused the snapshot (for example because its disk
+ * is full) or reading it failed. Repeated partial transfers are expensive for both members.
  */
 const RETRY_PAUSE_FACTOR = 5;
 
-/** One snapshot on its way to one peer. Offsets in bytes, times on the clock. */
+/** The transfer of one snapshot to one peer. Offsets are in bytes, and times are from the monotonic clock. */
 class Transfer {
   readonly to: MemberId;
   readonly reader: SnapshotReader;
   sent = 0;
   acked = 0;
-  /** Chunks that may be on their way: one at first, then ever more. */
+  /**
+   * Number of chunks that may be in flight. Starts at one and doubles with each acknowledgement that makes progress.
+   */
   window = 1;
   /**
-   * Something seemed lost: from now on one chunk at a time. Links lose nothing while they are up, so that it is rather in
-   * the queue of a slow one, and all that is sent again makes that longer.
+   * Set after a chunk appears to be lost; limits the window to one chunk. A connected link does not drop frames, so the
+   * chunk is probably queued on a slow link, and resending a whole window would lengthen that queue.
    */
   isSlow = false;
-  /** How long an acknowledgement is waited for, in multiples of the time given: what takes longer once may do so always. */
+  /**
+   * The acknowledgement timeout, as a multiple of `resendMs`. It doubles after a timeout, because a link that was slow
+   * once may stay slow.
+   */
   timeoutFactor = 1;
   progressAt: number;
   sentAt: number;
@@ -53,9 +59,9 @@ class Transfer {
 export class SnapshotSender {
   readonly #transfers = new Map<MemberId, Transfer>();
   readonly #opening = new Set<MemberId>();
-  /** Peers that refused, or could not be sent all, until it is tried again. */
+  /** Peers whose transfer was refused or could not be read, and that are waiting out the pause before a retry. */
   readonly #paused = new Map<MemberId, { readonly index: number; readonly timer: Scheduled }>();
-  /** Counts the stops: what was being opened at one is not sent any more. */
+  /** Incremented by `stop`, so that a snapshot that was being opened at that time is not sent. */
   #generation = 0;
   readonly #storage: GroupStorage;
   readonly #clock: Clock;
@@ -72,16 +78,16 @@ export class SnapshotSender {
     storage: GroupStorage;
     clock: Clock;
     logger: Logger;
-    /** The most bytes of a snapshot in one message. */
+    /** Maximum bytes of snapshot data in one message. */
     chunkBytes: number;
-    /** Without an acknowledgement for this long, what was sent counts as lost. */
+    /** Chunks are considered lost after this long without an acknowledgement. */
     resendMs: number;
     send: (to: MemberId, pieces: readonly Uint8Array[]) => boolean;
-    /** Whether some of what was sent has not left this machine yet. */
+    /** Returns true if data for the peer is still queued on this machine. */
     isQueued: (to: MemberId) => boolean;
-    /** The transfer is over. */
+    /** Called when a transfer has succeeded or failed. */
     sent: (to: MemberId, index: number, ok: boolean) => void;
-    /** The newest snapshot cannot be read, and will not get better: a newer one is needed. */
+    /** Called when the newest snapshot cannot be read, so that a new one is taken. */
     unreadable: () => void;
     started?: TransferObserver;
   }) {
@@ -101,14 +107,14 @@ export class SnapshotSender {
     return this.#transfers.has(peer) || this.#opening.has(peer) || this.#paused.has(peer);
   }
 
-  /** Who is being sent a snapshot, and of which index. */
+  /** Returns the peer and the snapshot index of each active transfer. */
   sending(): [MemberId, number][] {
     return [...this.#transfers.values()].map(({ to, reader }) => [to, reader.meta.index]);
   }
 
   /**
-   * Begins; resolves to false if there is no snapshot of at least `index` yet. Never rejects: a snapshot that cannot be
-   * opened is a transfer that failed.
+   * Starts a transfer. Resolves to false if there is no snapshot at or above `index` yet. Never rejects: a snapshot
+   * that cannot be opened is reported as a failed transfer.
    */
   async begin(to: MemberId, index: number): Promise<boolean> {
     if (this.isSendingTo(to)) return true;
@@ -156,7 +162,7 @@ export class SnapshotSender {
       transfer.progressAt = this.#clock.now();
       if (!transfer.isSlow) transfer.window = Math.min(2 * transfer.window, WINDOW_CHUNKS);
     }
-    // An offset behind what is acknowledged: the receiver started anew.
+    // The offset may be lower than an earlier acknowledgement if the receiver has started over.
     transfer.acked = ack.offset;
     if (ack.offset > transfer.sent) transfer.sent = ack.offset;
     this.#pump(transfer);
@@ -174,7 +180,7 @@ export class SnapshotSender {
   tick(): void {
     const now = this.#clock.now();
     for (const transfer of this.#transfers.values()) {
-      // Nobody can have answered it yet.
+      // The peer cannot acknowledge data that is still queued locally, so restart the timeouts.
       if (this.#isQueued(transfer.to)) transfer.sentAt = transfer.progressAt = now;
       const lastActivityAt = Math.max(transfer.sentAt, transfer.progressAt);
       if (now - transfer.progressAt > GIVE_UP_FACTOR * this.#resendMs) this.#end(transfer, false);
@@ -183,14 +189,14 @@ export class SnapshotSender {
     }
   }
 
-  /** This member does not lead any more, or stops. */
+  /** Fails all transfers. Called when this member loses leadership or stops. */
   stop(): void {
     this.#generation++;
     for (const transfer of this.#transfers.values()) this.#end(transfer, false);
     for (const to of this.#paused.keys()) this.#endPause(to);
   }
 
-  /** What was sent and not acknowledged may be lost. */
+  /** Treats the unacknowledged chunks as lost, and falls back to one chunk at a time with a longer timeout. */
   #handleAckTimeout(transfer: Transfer): void {
     if (transfer.sent === transfer.acked) return;
     transfer.sent = transfer.acked;
@@ -218,7 +224,7 @@ export class SnapshotSender {
       },
       (error: unknown) => {
         transfer.reading = false;
-        // The file was closed under the read.
+        // The read failed because the transfer ended and closed the file.
         if (transfer.isFinished) return;
         this.#logger.error({ error: String(error) }, `cannot read the snapshot to send it: ${String(error)}`);
         this.#unreadable();
@@ -233,7 +239,9 @@ export class SnapshotSender {
     this.#sent(transfer.to, transfer.reader.meta.index, ok);
   }
 
-  /** It failed, but that is told only when it may be tried again. */
+  /**
+   * Ends a failed transfer, but reports the failure only after a pause, so that the engine does not retry immediately.
+   */
   #pause(transfer: Transfer): void {
     const { to, reader } = transfer;
     this.#removeTransfer(transfer, false);

@@ -33,7 +33,10 @@ function setup(usage: LogUsage = { stateBytes: 0, changes: 0, heldBytes: 0 }): {
   return { taker: snapshotTaker, timeline, disk, taken, failures };
 }
 
-/** An image whose second chunk throws, if `error` is given; counts how often it was let go. */
+/**
+ * Returns a fake frozen keyspace that throws `error`, if given, instead of yielding its second chunk. It counts the
+ * calls to `release`.
+ */
 function image(error: Error | null): KeyspaceImage & { released: number } {
   return {
     revision: 1,
@@ -51,7 +54,7 @@ function image(error: Error | null): KeyspaceImage & { released: number } {
   };
 }
 
-test("it is time for a snapshot after enough entries, or enough bytes", () => {
+test("a snapshot is due after enough entries or enough bytes", () => {
   const { taker: byEntries } = setup();
   for (let i = 0; i < 9; i++) byEntries.applied(1, 1);
   assert.equal(byEntries.due, false);
@@ -73,13 +76,13 @@ test("a snapshot is deferred only while the log is quick to replay and not held 
   assert.deepEqual(cases.map(dueAt), [4000, 9000, 1000, 1000, 1000]);
 });
 
-test("a snapshot is published whole, and the image let go", async () => {
+test("a snapshot is published completely, or not at all after stop, and the frozen keyspace is released either way", async () => {
   const { taker: snapshotTaker, disk, taken } = setup();
   const whole = image(null);
   snapshotTaker.take(meta, whole);
   assert.equal(snapshotTaker.busy, true);
   await snapshotTaker.stop().catch(() => {});
-  // Stopping gives it up; without that it is taken.
+  // `stop` aborted the first snapshot. The second is not stopped, so it completes.
   const again = setup();
   again.taker.take(meta, whole);
   while (again.taker.busy) await Promise.resolve();
@@ -88,7 +91,7 @@ test("a snapshot is published whole, and the image let go", async () => {
   assert.equal(whole.released, 2);
 });
 
-test("an image that writes have overtaken is no failure: a newer one is due at once", async () => {
+test("IMAGE_OVERTAKEN is not reported as a failure, and makes a new snapshot due immediately", async () => {
   const { taker: snapshotTaker, disk, taken, failures } = setup();
   const overtaken = image(new QuorateError("IMAGE_OVERTAKEN", GrpcStatus.aborted, "too much was superseded"));
   snapshotTaker.take(meta, overtaken);
@@ -97,7 +100,7 @@ test("an image that writes have overtaken is no failure: a newer one is due at o
   assert.equal(snapshotTaker.due, true);
 });
 
-test("a full disk is no failure: it is tried again after a while", async () => {
+test("DISK_FULL is not reported as a failure, and the snapshot is due again after a delay", async () => {
   const { taker: snapshotTaker, timeline, taken, failures } = setup();
   snapshotTaker.take(meta, image(new QuorateError("DISK_FULL", GrpcStatus.resourceExhausted, "no room")));
   while (snapshotTaker.busy) await Promise.resolve();
@@ -106,7 +109,7 @@ test("a full disk is no failure: it is tried again after a while", async () => {
   assert.equal(snapshotTaker.due, true);
 });
 
-test("anything else that goes wrong is told, with nothing published", async () => {
+test("any other error is reported as a failure, and no snapshot is published", async () => {
   const { taker: snapshotTaker, disk, failures } = setup();
   snapshotTaker.take(meta, image(new Error("disk gone")));
   while (snapshotTaker.busy) await Promise.resolve();

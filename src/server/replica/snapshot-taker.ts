@@ -1,6 +1,6 @@
 /**
- * Writes the replica's own snapshots: when the log since the last one has grown long enough, the keyspace is frozen
- * (O(1)) and written out in slices, one per trip to the disk, while commands go on being applied.
+ * Writes the replica's own snapshots. When the log has grown enough since the last snapshot, the keyspace is frozen
+ * (O(1)) and serialized in slices, one per disk write, while commands continue to be applied.
  */
 
 import type { Clock, Logger } from "../../environment.ts";
@@ -9,18 +9,21 @@ import type { SnapshotMeta } from "../consensus/engine.ts";
 import type { KeyspaceImage } from "../state-machine/keyspace.ts";
 import type { SnapshotTarget } from "./timed-snapshots.ts";
 
-/** One slice of work and one write. */
+/** Bytes serialized and written at a time. */
 const SNAPSHOT_CHUNK_BYTES: number = 128 << 10;
 
-/** Reasons to give a snapshot up and try again: writes outran it (a newer image, at once), or the disk is full. */
+/**
+ * Error codes after which a snapshot is retried, with the delay for each. If writes overtook the frozen keyspace, the
+ * retry is immediate. If the disk is full, it waits.
+ */
 const RETRY_DELAYS_MS: ReadonlyMap<string, number> = new Map([
   ["IMAGE_OVERTAKEN", 0],
   ["DISK_FULL", 10_000],
 ]);
 
-/** A deferred snapshot is due when the log is this many times the size of the state, */
+/** A deferred snapshot becomes due when the log is this many times the size of the state. */
 const MAX_LOG_TO_STATE_RATIO = 8;
-/** or when a restart would have to replay this many changes. */
+/** A deferred snapshot becomes due when a restart would have to replay this many changes. */
 const MAX_DEFERRED_CHANGES = 200_000;
 
 export interface LogUsage {
@@ -28,16 +31,21 @@ export interface LogUsage {
   readonly stateBytes: number;
   /** Keys written or deleted since the member started. */
   readonly changes: number;
-  /** Of the applied entries that are still in memory. */
+  /** Total size of the applied entries that are still in memory. */
   readonly heldBytes: number;
 }
 
 export interface SnapshotPolicy {
-  /** Entries applied since the last snapshot. */
+  /** A snapshot is due after this many entries have been applied since the last one. */
   readonly entries: number;
-  /** Bytes of entries applied since the last snapshot; or as many as the last snapshot had, if that is more. */
+  /**
+   * A snapshot is due after this many bytes of entries have been applied, or the size of the last snapshot if that is
+   * larger.
+   */
   readonly bytes: number;
-  /** The size up to which a log of large values may grow instead: see `#deferIfCheap`. Default: 0. */
+  /**
+   * Maximum log size up to which a snapshot may be deferred if the values are large. See `#deferIfCheap`. Default: 0.
+   */
   readonly deferredBytes?: number;
 }
 
@@ -45,11 +53,13 @@ export class SnapshotTaker {
   #entriesSinceSnapshot = 0;
   #bytesSinceSnapshot = 0;
   #lastSnapshotBytes = 0;
-  /** `LogUsage.changes` at the last snapshot, and the `#sinceBytes` at which to look at the usage again. */
+  /**
+   * `LogUsage.changes` at the last snapshot, and the value of `#bytesSinceSnapshot` at which to check the usage again.
+   */
   #changesBefore = 0;
   #deferredUntil = 0;
   readonly #usage: (() => LogUsage) | undefined;
-  /** When to try again, after the last one was given up. */
+  /** The time at which to retry an aborted snapshot, or Infinity if there is none. */
   #retryAt = Number.POSITIVE_INFINITY;
   #taking: Promise<void> | null = null;
   #stopped = false;
@@ -82,7 +92,7 @@ export class SnapshotTaker {
     return this.#taking !== null;
   }
 
-  /** Neither taking a snapshot nor pausing after one that was aborted. */
+  /** True unless a snapshot is being taken or an aborted one is waiting for its retry. */
   get isReady(): boolean {
     return !this.busy && (this.#retryAt === Number.POSITIVE_INFINITY || this.#clock.now() >= this.#retryAt);
   }
@@ -121,7 +131,7 @@ export class SnapshotTaker {
     );
   }
 
-  /** A snapshot from elsewhere was installed: the count starts anew. */
+  /** Restarts the counts towards the next snapshot. Called when a snapshot is started or installed. */
   reset(): void {
     this.#entriesSinceSnapshot = 0;
     this.#bytesSinceSnapshot = 0;
@@ -130,7 +140,10 @@ export class SnapshotTaker {
     this.#retryAt = Number.POSITIVE_INFINITY;
   }
 
-  /** Begins one of `image`, which is the state right after the entry at `meta`. No effect while one is being taken. */
+  /**
+   * Starts writing a snapshot of `image`, the state right after the entry at `meta`. If a snapshot is already being
+   * taken, only releases `image`.
+   */
   take(meta: SnapshotMeta, image: KeyspaceImage): void {
     if (this.#taking !== null || this.#stopped) return image.release();
     this.reset();
@@ -164,7 +177,10 @@ export class SnapshotTaker {
     this.#taken(meta, bytes);
   }
 
-  /** What time can mend is tried again; the log keeps what the snapshot would have covered. */
+  /**
+   * Schedules a retry after a temporary error, and reports any other error. The log keeps the entries that the snapshot
+   * would have covered.
+   */
   #handleFailure(meta: SnapshotMeta, error: unknown): void {
     const pauseMs = error instanceof QuorateError ? (RETRY_DELAYS_MS.get(error.code) ?? null) : null;
     if (pauseMs === null) return this.#failed(isError(error) ? error : new Error(String(error)));
@@ -172,7 +188,7 @@ export class SnapshotTaker {
     this.#logger.warn({ index: meta.index }, `aborted the snapshot at index ${meta.index}: ${String(error)}`);
   }
 
-  /** Gives up the one being taken and waits for it to be cleaned up. */
+  /** Aborts the snapshot in progress and waits for its cleanup. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#taking;

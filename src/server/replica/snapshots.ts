@@ -1,6 +1,6 @@
 /**
- * All of a replica's snapshots: taking its own when the log has grown, streaming the newest one to members that are too
- * far behind, and receiving one from the leader.
+ * Coordinates a replica's snapshots: takes one when the log has grown, streams the newest to members that are too far
+ * behind, and receives snapshots from the leader.
  */
 
 import type { MemberId } from "../../environment.ts";
@@ -15,18 +15,18 @@ import { SnapshotSender } from "./snapshot-sender.ts";
 import { type LogUsage, SnapshotTaker } from "./snapshot-taker.ts";
 import { timedSnapshots } from "./timed-snapshots.ts";
 
-/** What an entry costs in memory beside its data, about. Bytes. */
+/** Approximate memory used by an entry, excluding its data. */
 const ENTRY_OVERHEAD_BYTES = 128;
-/** The share of `maxStateBytes` that images may retain even if the keyspace is full. */
+/** The fraction of `maxStateBytes` that frozen keyspaces may retain even if the keyspace is full. */
 const ALWAYS_RETAINED_FRACTION = 1 / 8;
 
 export interface SnapshotPorts {
-  /** Bytes of an entry the engine holds; 0 if it holds none there. */
+  /** Returns the size of the entry at `index`, or 0 if the engine does not hold it in memory. */
   readonly entryBytes: (index: number) => number;
   readonly status: () => Pick<Status, "firstIndex" | "peers">;
   readonly counters: ReplicaCounters;
   readonly step: (input: Input) => void;
-  /** What the state machine stands at, and an image of it. */
+  /** Returns the applied position, and a function that freezes the keyspace. */
   readonly applied: () => { readonly meta: SnapshotMeta; readonly freeze: () => KeyspaceImage };
   readonly keyspace: () => Keyspace;
   readonly isWithinEntry: () => boolean;
@@ -39,9 +39,12 @@ export class Snapshots {
   readonly #taker: SnapshotTaker;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
-  /** A peer needs one that is newer than the newest. The next entry that is applied brings it about. */
+  /**
+   * True if a peer needs a newer snapshot than the one on disk. It is taken when the next entry is applied, if not
+   * sooner.
+   */
   #isSnapshotRequested = false;
-  /** Peers whose snapshot is not taken yet, and the lowest index that it may have. */
+  /** Peers that are waiting for a snapshot to be taken, with the minimum index that each needs. */
   readonly #waiting = new Map<MemberId, number>();
 
   constructor(options: ReplicaOptions, ports: SnapshotPorts) {
@@ -117,8 +120,8 @@ export class Snapshots {
   }
 
   /**
-   * Keeps the compacted history that frozen images retain from filling the heap. Downloads and hashes are aborted. The
-   * member's own snapshot has to finish for the log to shrink, so applying waits for it.
+   * Keeps the compacted history that frozen keyspaces retain from filling the heap. Downloads and hashes are aborted.
+   * The member's own snapshot has to finish for the log to shrink, so applying waits for it.
    * @returns whether entries may be applied now
    */
   limitRetainedHistory(): boolean {
@@ -132,13 +135,13 @@ export class Snapshots {
     return true;
   }
 
-  /** The state machine moved on to `index`: takes a snapshot if it is time. */
+  /** Called when the applied index advances to `index`. Takes a snapshot if one is due. */
   applied(index: number): void {
     this.#receiver.applied(index);
     this.#takeIfDue();
   }
 
-  /** One from the leader replaced the state. */
+  /** Called when a snapshot from the leader has replaced the state. */
   installed(meta: SnapshotMeta): void {
     this.#ports.counters.snapshotsInstalled++;
     this.#options.environment.logger.info(
@@ -149,12 +152,12 @@ export class Snapshots {
     this.#release(meta.index);
   }
 
-  /** The engine wants `to` to get one of at least `index`. */
+  /** Sends `to` a snapshot at or above `index`, as requested by the engine. */
   send(to: MemberId, index: number): void {
     this.#waiting.delete(to);
     this.#sender.begin(to, index).then((started) => {
       if (started) return;
-      // None is new enough: take one, and send it at the first tick after that.
+      // No snapshot is recent enough. Take one, and send it on the first tick after it is written.
       this.#waiting.set(to, index);
       if (!this.#taker.isReady) return;
       this.#isSnapshotRequested = true;
@@ -162,7 +165,7 @@ export class Snapshots {
     }, this.#ports.failed);
   }
 
-  /** This member does not lead any more. */
+  /** Fails all outgoing transfers. Called when this member loses leadership. */
   demote(): void {
     this.#sender.stop();
     for (const [to, index] of this.#waiting) this.#ports.step({ type: "snapshotSent", to, index, ok: false });
@@ -197,9 +200,10 @@ export class Snapshots {
   }
 
   /**
-   * The index behind which entries are kept: a few, and all that a member on its way here still needs. Without them, one
-   * that gets a snapshot while the next one is taken would need that one, too, and never arrive. But entries of more bytes
-   * than the new snapshot are no shorter way.
+   * Returns the index up to which the log can be compacted after a snapshot at `index`. The log keeps a few entries for
+   * lagging peers, and all entries that a member that is catching up still needs. Otherwise a member that receives one
+   * snapshot while the next is taken would need that one too, and might never catch up. Those extra entries are not
+   * kept if they are larger than both `catchUpBytes` and the new snapshot, which is then cheaper to send.
    */
   #compactionIndex(index: number, snapshotBytes: number): number {
     const { catchUpEntries, catchUpBytes } = this.#options;
@@ -209,16 +213,19 @@ export class Snapshots {
     return this.#walkBack(index, needed, Math.max(catchUpBytes, snapshotBytes)) === needed ? needed : defaultIndex;
   }
 
-  /** The index behind which a member needs entries: it holds what is before, or gets a snapshot of it. Infinity: none does. */
+  /**
+   * Returns the lowest index that a peer has replicated or is receiving a snapshot of. That peer needs the entries
+   * after it. Returns Infinity if there is no such peer.
+   */
   #minPeerIndex(): number {
     const { firstIndex, peers } = this.#ports.status();
     const reached = new Map(this.#sender.sending());
     for (const [id, { active, state, match }] of peers) if (active && state === "replicate") reached.set(id, match);
-    // Whoever needs an entry that is forgotten already gets another snapshot anyway.
+    // A peer that needs an entry that was already dropped gets another snapshot anyway.
     return Math.min(...[...reached.values()].filter((index) => index + 1 >= firstIndex));
   }
 
-  /** From `index` back to `least`, but not over more than so many bytes of entries. */
+  /** Walks back from `index` towards `minIndex` over at most `maxBytes` of entries, and returns the index reached. */
   #walkBack(index: number, minIndex: number, maxBytes: number): number {
     let bytes = 0;
     let current = index;

@@ -1,4 +1,7 @@
-/** Leadership that is being handed over on request: each wish ends when another member leads, or is refused, or late. */
+/**
+ * Pending leadership transfer requests. A request succeeds when another member becomes leader, and fails if it is
+ * refused or times out.
+ */
 
 import type { Clock, MemberId, Scheduled } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";

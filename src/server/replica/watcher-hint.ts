@@ -1,18 +1,21 @@
 /**
  * Tells the leader whether this member has watchers. Without any, only its own requests need prompt replication.
  *
- * The hint is a forward frame of one byte, 0 or 1. Older leaders ignore it, and a leader assumes watchers until told.
+ * The hint is a forward frame of one byte, 0 or 1. Older leaders ignore it, and a leader assumes that a member has watchers until it receives a hint.
  */
 import type { Status } from "../consensus/engine.ts";
 import { FrameKind } from "../peers/transport.ts";
 import type { ReplicaOptions } from "./options.ts";
 
-/** Whether the sender has watchers; null if the payload of this forward frame is no hint. */
+/** Returns whether the sender has watchers, or null if the payload of this forward frame is not a hint. */
 export function decodeWatcherHint(payload: Uint8Array): boolean | null {
   return payload.length === 1 ? payload[0] !== 0 : null;
 }
 
-/** The hint is withdrawn only after this long, so that short-lived watchers do not cost two messages each. */
+/**
+ * The absence of watchers is reported only after this delay, so that short-lived watchers do not cost two messages
+ * each.
+ */
 const LINGER_MS = 1_000;
 
 export class WatcherHint {
@@ -35,7 +38,7 @@ export class WatcherHint {
     this.#sent = present;
   }
 
-  /** The last hint may have been lost. */
+  /** Causes the hint to be resent, because the last one may have been lost with the old connection. */
   linkReplaced(): void {
     this.#sentEpoch = 0;
   }

@@ -1,4 +1,7 @@
-/** Links between members in one process: frames take a while, keep their order, and get lost where the network is cut. */
+/**
+ * In-memory links between the members in one process. Frames are delayed, arrive in order, and are dropped on links
+ * that are cut.
+ */
 import type { Clock, MemberId } from "../../../environment.ts";
 import type { FrameKind, LinkStatus, Peer, Transport } from "../../peers/transport.ts";
 
@@ -13,7 +16,7 @@ export class MemoryNetwork {
   readonly #clock: Clock;
   readonly #receivers = new Map<MemberId, Receiver>();
   readonly #cut = new Set<string>();
-  /** Frames seen, for tests that count. */
+  /** A record of the frames sent, for tests that count them. */
   readonly frames: { from: MemberId; to: MemberId; kind: FrameKind; bytes: number }[] = [];
 
   constructor(clock: Clock) {
@@ -31,13 +34,13 @@ export class MemoryNetwork {
     }
   }
 
-  /** The process died: its links break. */
+  /** Simulates a process crash, which breaks the member's links. */
   detach(id: MemberId): void {
     this.#receivers.delete(id);
     for (const [, peer] of this.#receivers) this.#clock.soon(() => peer.linkLost(id));
   }
 
-  /** Silence one way: nothing tells the ends. */
+  /** Drops all frames in one direction without notifying either end. */
   cut(from: MemberId, to: MemberId): void {
     this.#cut.add(`${from}>${to}`);
   }

@@ -1,4 +1,6 @@
-/** A group's storage in memory: writes take time to become durable, and a crash loses those that were not. */
+/**
+ * In-memory storage for a group. Writes take time to become durable, and a crash loses those that are not durable yet.
+ */
 
 import type { Clock } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
@@ -10,7 +12,7 @@ interface StoredSnapshot {
   readonly content: Uint8Array;
 }
 
-/** What is on the disk: survives a crash of the member that uses it. */
+/** The durable contents of a member's disk, which survive a crash. */
 export class MemoryDisk {
   entries: Entry[] = [];
   state: Uint8Array | null = null;
@@ -42,7 +44,7 @@ export class MemoryDisk {
 export class MemoryStorage implements GroupStorage {
   readonly recovered: Recovered;
   crashed = false;
-  /** How long a sync takes; writes that wait are synced together. */
+  /** Duration of one sync. Queued writes are synced together. */
   syncMs = 1;
   /** The write bandwidth. */
   bytesPerMs: number = Number.POSITIVE_INFINITY;

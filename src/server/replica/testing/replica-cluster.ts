@@ -1,4 +1,4 @@
-/** Whole replicas on a virtual clock, in-memory disks and links: what a test of `server/replica/` starts from. */
+/** Test fixture for `server/replica/`: real replicas on a virtual clock, with in-memory disks and links. */
 
 import type { Clock, Disk, Environment, Logger, MemberId, Network } from "../../../environment.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
@@ -57,7 +57,7 @@ export class TestCluster {
     this.network = new MemoryNetwork(clock);
   }
 
-  /** Founds a cluster of these members and starts them. */
+  /** Bootstraps a cluster of these members and starts them. */
   static async bootstrap(ids: readonly MemberId[], options: TestClusterOptions = {}): Promise<TestCluster> {
     const cluster = new TestCluster(options);
     const members = ids.map((id): Member => cluster.#memberInfo(id));
@@ -169,7 +169,7 @@ export class TestCluster {
     replica.start();
   }
 
-  /** kill -9: what is not on the disk is lost. */
+  /** Simulates kill -9. Writes that are not durable are lost. */
   crash(id: MemberId): void {
     const member = this.member(id);
     member.storage.crashed = true;
@@ -195,7 +195,7 @@ export class TestCluster {
     return [...this.members.values()].filter(({ replica }) => replica !== null);
   }
 
-  /** The leader that a majority follows, once there is one. */
+  /** Waits until a majority follows one leader, and returns its ID. */
   async leader(): Promise<MemberId> {
     const currentLeader = (): MemberId | null => {
       for (const { id, replica } of this.up) {
@@ -210,7 +210,7 @@ export class TestCluster {
     return currentLeader() ?? 0n;
   }
 
-  /** Proposes and lets time pass until the answer is there. */
+  /** Proposes a command and advances the clock until its result arrives. */
   async run(id: MemberId, command: Command): Promise<CommandResult> {
     const results = this.propose(id, command);
     await this.timeline.run(30_000, () => results.length > 0);
@@ -225,7 +225,7 @@ export class TestCluster {
     return results;
   }
 
-  /** The value of a key after a linearizable read through a member. */
+  /** Returns the value of a key after a linearizable read through a member. */
   async read(id: MemberId, key: string): Promise<string | undefined> {
     const results: (string | null)[] = [];
     this.replica(id).linearize((error) => results.push(error === null ? null : error.message));
@@ -234,12 +234,12 @@ export class TestCluster {
     return this.local(id, key);
   }
 
-  /** The value of a key as a member has it. */
+  /** Returns the value of a key in a member's local state, without a linearizable read. */
   local(id: MemberId, key: string): string | undefined {
     return this.replica(id).keyspace.range(rangeRequest(key)).kvs[0]?.value;
   }
 
-  /** Waits for a promise while time passes. */
+  /** Advances the clock until the promise settles. */
   async settle<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
     const onSettled = (): void => {
