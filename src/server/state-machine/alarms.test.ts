@@ -7,7 +7,7 @@ function alarm(driver: Driver, action: "activate" | "deactivate", memberId: bigi
   driver.apply({ type: "alarm", action, memberId, alarm: kind });
 }
 
-test("without space nothing may grow, but reading, deleting and compacting go on", () => {
+test("a NOSPACE alarm rejects puts and lease grants, but allows reads, deletes and compaction", () => {
   const driver = new Driver();
   driver.grant(1n);
   driver.put("a");
@@ -34,7 +34,7 @@ test("without space nothing may grow, but reading, deleting and compacting go on
   driver.put("a");
 });
 
-test("while members are known to differ, all can be read and nothing is written", () => {
+test("a CORRUPT alarm rejects all writes but allows reads", () => {
   const driver = new Driver();
   driver.grant(1n);
   driver.put("a");
@@ -54,7 +54,7 @@ test("while members are known to differ, all can be read and nothing is written"
   assert.deepEqual(driver.keys(), ["a", "b"]);
 });
 
-test("alarms are listed once each, in order; no alarm is none", () => {
+test("alarms are listed in order without duplicates, and type none is ignored", () => {
   const driver = new Driver();
   alarm(driver, "activate", 0xffff_ffff_ffff_ffffn, AlarmType.noSpace);
   alarm(driver, "activate", 3n, AlarmType.noSpace);

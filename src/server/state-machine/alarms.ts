@@ -1,18 +1,18 @@
-/** Alarms that members have raised: while one is active the keyspace refuses some or all commands. */
+/** Alarms raised by members. While an alarm is active, the keyspace rejects some or all commands. */
 
 /** etcd's AlarmType. */
 export const AlarmType = { none: 0, noSpace: 1, corrupt: 2 } as const;
 
 export interface ActiveAlarm {
-  /** Who raised it. */
+  /** The member that raised the alarm. */
   readonly memberId: bigint;
   /** An `AlarmType`. */
   readonly alarm: number;
 }
 
-/** What everybody may ask. */
+/** Read-only view of the active alarms. */
 export interface AlarmRegistry {
-  /** Sorted by kind, then by member. */
+  /** Returns the active alarms, sorted by type and then by member. */
   list(): ActiveAlarm[];
   /** Whether any member has raised an alarm of this kind. */
   has(alarm: number): boolean;
@@ -29,7 +29,7 @@ export class Alarms implements AlarmRegistry {
     return this.#active.some((active) => active.alarm === alarm);
   }
 
-  /** One that is active stays so. `none` is no alarm. */
+  /** Raises an alarm. Does nothing if it is already active or its type is `none`. */
   activate(memberId: bigint, alarm: number): void {
     if (
       alarm === AlarmType.none ||
@@ -41,7 +41,7 @@ export class Alarms implements AlarmRegistry {
     );
   }
 
-  /** One that is not active is no error. */
+  /** Clears an alarm. Does nothing if it is not active. */
   deactivate(memberId: bigint, alarm: number): void {
     this.#active = this.#active.filter((active) => active.alarm !== alarm || active.memberId !== memberId);
   }

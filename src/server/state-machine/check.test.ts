@@ -54,7 +54,7 @@ function code(check: () => void): string {
   return "ok";
 }
 
-test("ranges, puts and deletions need a key, and say what is contradictory", () => {
+test("range, put and delete requests are rejected if they have no key, or invalid or conflicting options", () => {
   const table: [string, () => void][] = [
     ["ok", () => checkRangeRequest({ ...NO_RANGE, key: "k", sortOrder: 2, sortTarget: 4 })],
     ["KEY_NOT_PROVIDED", () => checkRangeRequest(NO_RANGE)],
@@ -71,7 +71,7 @@ test("ranges, puts and deletions need a key, and say what is contradictory", () 
   for (const [expected, check] of table) assert.equal(code(check), expected);
 });
 
-test("operations are limited by the largest of the three lists; inner transactions get what is left", () => {
+test("the operation limit applies to the longest of the three lists, and nested transactions get the remainder", () => {
   const many = (count: number): RequestOp[] => Array.from({ length: count }, () => range("k"));
   const compares = (count: number): Compare[] => Array.from({ length: count }, () => compare("k"));
   const check = (request: Partial<TxnRequest>): string => code(() => checkTxnRequest({ ...EMPTY_TXN, ...request }, 10));
@@ -97,11 +97,11 @@ test("operations inside a transaction are checked like those outside, in etcd's 
     check({ success: [{ type: "range", request: { ...NO_RANGE, key: "k", sortOrder: 9 } }] }),
     "INVALID_SORT_OPTION",
   );
-  // Before duplicates are looked for.
+  // Operations are validated before the check for duplicate keys.
   assert.equal(check({ success: [put("k"), put("k"), { type: "empty" }] }), "KEY_NOT_FOUND");
 });
 
-test("no way through a transaction may put a key twice, or put what it deletes", () => {
+test("no path through a transaction may put a key twice, or both put and delete it", () => {
   const table: [string, RequestOp[]][] = [
     ["ok", [put("a"), put("b"), range("a")]],
     ["DUPLICATE_KEY", [put("a"), put("a")]],
@@ -114,10 +114,10 @@ test("no way through a transaction may put a key twice, or put what it deletes",
     ["ok", [put("a"), del("b", "a")]],
     // Deletions may overlap.
     ["ok", [del("a", "c"), del("b", "d"), del("b")]],
-    // The two ways of an inner transaction exclude each other,
+    // The two branches of a nested transaction are mutually exclusive.
     ["ok", [txn([put("a")], [put("a")])]],
     ["ok", [txn([put("a")], [del("a")])]],
-    // but not those of two, nor an inner and an outer.
+    // Two nested transactions can conflict, and so can a nested transaction and its parent.
     ["DUPLICATE_KEY", [txn([put("a")]), txn([], [put("a")])]],
     ["DUPLICATE_KEY", [txn([put("a")]), put("a")]],
     ["DUPLICATE_KEY", [txn([put("a")], [put("a")]), put("a")]],
@@ -126,7 +126,7 @@ test("no way through a transaction may put a key twice, or put what it deletes",
     ["DUPLICATE_KEY", [txn([del("a")]), put("a")]],
     ["DUPLICATE_KEY", [txn([], [del("a", "b")]), put("a")]],
     ["DUPLICATE_KEY", [txn([del("a")]), txn([put("a")])]],
-    // etcd compares with deletions of earlier inner transactions only.
+    // etcd checks a put only against the deletes of earlier nested transactions.
     ["ok", [txn([put("a")]), txn([del("a")])]],
   ];
   for (const [index, [expected, ops]] of table.entries()) {
@@ -141,7 +141,7 @@ test("no way through a transaction may put a key twice, or put what it deletes",
       );
     }
   }
-  // The two lists of one transaction never meet.
+  // The success and failure lists of a transaction are checked independently.
   assert.equal(
     code(() => checkTxnRequest({ ...EMPTY_TXN, success: [put("a")], failure: [put("a"), del("b")] }, 128)),
     "ok",

@@ -1,8 +1,8 @@
 /**
- * What can be said of a request without looking at the store. Done by the member that takes it from the client, before
- * it is proposed: a request that cannot succeed costs the cluster nothing.
+ * Request validation that does not need the store. The member that receives a request runs these checks before
+ * proposing it, so that an invalid request never reaches the log.
  *
- * Codes, texts and their order are etcd's (`server/etcdserver/api/v3rpc/key.go`).
+ * The error codes, the messages and the order of the checks match etcd (`server/etcdserver/api/v3rpc/key.go`).
  */
 
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -19,7 +19,7 @@ import {
 import { KeyIntervals } from "./key-intervals.ts";
 import { upperBound } from "./range.ts";
 
-/** Operations a transaction may have, unless `--max-txn-ops` says otherwise. */
+/** Default of `--max-txn-ops`, the maximum number of operations in a transaction. */
 export const DEFAULT_MAX_TXN_OPS = 128;
 
 const SORT_ORDERS: readonly number[] = Object.values(SortOrder);
@@ -46,8 +46,8 @@ export function checkDeleteRangeRequest(request: DeleteRangeRequest): void {
 }
 
 /**
- * @param maxTxnOps the most comparisons, operations on success, and operations on failure; a transaction within it may
- * use what its outer one leaves of it
+ * @param maxTxnOps maximum length of each of the compare, success and failure lists. The limit of a nested transaction
+ * is its parent's limit minus the length of the parent's longest list.
  * @throws QuorateError
  */
 export function checkTxnRequest(request: TxnRequest, maxTxnOps: number): void {
@@ -79,7 +79,10 @@ function checkOp(op: RequestOp, maxTxnOps: number): void {
   }
 }
 
-/** Whether a put shares its key with another write in any branch. Few do, and this is much cheaper than `checkWrites`. */
+/**
+ * Returns true if a put shares its key with another write in any branch. That is rare, and this check is much cheaper
+ * than `checkWrites`.
+ */
 function mayOverlap(ops: readonly RequestOp[]): boolean {
   const puts: ByteString[] = [];
   const deletes: DeleteRangeRequest[] = [];
@@ -106,18 +109,18 @@ function collectWrites(ops: readonly RequestOp[], puts: ByteString[], deletes: D
   }
 }
 
-/** What a list of operations may write, whichever way its inner transactions go. */
+/** The keys that a list of operations may write, over all branches of its nested transactions. */
 interface Writes {
   readonly puts: Set<ByteString>;
   readonly deletes: KeyIntervals;
 }
 
 /**
- * Refuses a list of operations that could put a key twice, or put a key that it also deletes.
+ * Rejects a list of operations that could put a key twice, or put a key that it also deletes.
  *
- * The order is etcd's and it matters: deletions of this list first, then inner transactions in turn, then puts of this
- * list. So a put in one inner transaction followed by a deletion in the next is allowed. The two ways of one inner
- * transaction exclude each other and may put the same key.
+ * The checks run in etcd's order, which affects the result: first the deletes of this list, then each nested
+ * transaction, then the puts of this list. A put in one nested transaction followed by a delete in the next is
+ * therefore allowed. The two branches of a nested transaction are mutually exclusive, so they may put the same key.
  */
 function checkWrites(ops: readonly RequestOp[]): Writes {
   const writes: Writes = { puts: new Set(), deletes: new KeyIntervals() };

@@ -46,7 +46,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ type: fc.constant("memberUpdate" as const), id: uint64, peerUrls: texts }, { noNullPrototype: true }),
 );
 
-test("a command comes back as it was written", () => {
+test("a command round-trips through encoding and decoding", () => {
   fc.assert(
     fc.property(command, (one) => {
       assert.deepEqual(decodeCommand(encodeCommand(one)), one);
@@ -55,7 +55,7 @@ test("a command comes back as it was written", () => {
   );
 });
 
-test("a client's bytes are carried unchanged behind one byte for the kind", () => {
+test("a client's request bytes are stored unchanged after the kind byte", () => {
   const request = encodePutRequest({ ...DEFAULT_PUT, key: "key", value: "value" });
   const raw = rawCommand(CommandKind.put, request);
   assert.equal(raw[0], 1);
@@ -66,7 +66,7 @@ test("a client's bytes are carried unchanged behind one byte for the kind", () =
   );
 });
 
-test("any other bytes are a command or a clear error, never anything else", () => {
+test("arbitrary bytes either decode to a command or throw MALFORMED_COMMAND or MALFORMED_REQUEST", () => {
   fc.assert(
     fc.property(fc.integer({ min: 0, max: 14 }), fc.uint8Array({ maxLength: 24 }), (kind, rest) => {
       try {
@@ -82,7 +82,7 @@ test("any other bytes are a command or a clear error, never anything else", () =
   assert.throws(() => decodeCommand(Uint8Array.of(8, 0x08, 3)), /an alarm with action 3/);
 });
 
-test("fields of later versions are passed over", () => {
+test("unknown fields from later versions are skipped", () => {
   const later = Uint8Array.of(...encodeCommand({ type: "leaseRevoke", id: 5n }), 0x7d, 1, 2, 3, 4, 0x72, 1, 65);
   assert.deepEqual(decodeCommand(later), { type: "leaseRevoke", id: 5n });
 });

@@ -1,19 +1,20 @@
 /**
- * What an entry of the log says: one byte for the kind, then the payload.
+ * Encoding of the commands in the log: one byte for the kind, then the payload.
  *
- * For put, deleteRange and txn the payload is the client's protobuf request, unchanged from its socket to every disk.
- * The others are protobuf messages too, so that fields can be added: a reader passes over those it does not know.
+ * For put, deleteRange and txn, the payload is the client's protobuf request, stored exactly as it was received. The
+ * other payloads are protobuf messages too, so that fields can be added: a reader skips unknown fields.
  *
  *     compact          { 1 revision }                       leaseCheckpoint  { 1 { 1 id, 2 remaining TTL } ... }
  *     leaseGrant       { 1 id, 2 TTL }                      memberAttributes { 1 id, 2 name, 3 client URL ...,
- *                                                                              4 bootstrap ID, 5 it is late }
+ *                                                                              4 bootstrap ID, 5 isLate }
  *     leaseRevoke      { 1 id }                             memberUpdate     { 1 id, 2 peer URL ... }
  *     alarm            { 1 action, 2 member, 3 alarm }      auth             see auth/change.ts
  *     bumpRevision     { 1 revision }
  *
- * Where users are known, a command says for whom it is, before its own kind:
+ * A command may be wrapped in a `signed` header that names its principal, the user on whose behalf it runs. The header
+ * is not a cryptographic signature.
  *
- *     signed           u16 length (little endian) | user in UTF-8, or nothing for the cluster itself | command
+ *     signed           u16 length (little endian) | user name in UTF-8, empty for the cluster itself | command
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { decoded } from "../../shared/wire/key-value-codec.ts";
@@ -25,7 +26,7 @@ import { readTxnRequest } from "../../shared/wire/txn-request-codec.ts";
 import { Writer } from "../../shared/wire/writer.ts";
 import { type AuthChange, readAuthChange, writeAuthChange } from "./auth/change.ts";
 
-/** The first byte. Part of the disk format. */
+/** The first byte of a command. Part of the disk format. */
 export const CommandKind = {
   put: 1,
   deleteRange: 2,
@@ -50,14 +51,17 @@ export const COMMAND_FORMAT = 2;
 /** A proposed bootstrap ID; see docs/internals/transport.md. Members of command format 1 ignore it. */
 export interface BootstrapProposal {
   readonly id: bigint;
-  /** False: valid only with the first name that is published. True: every member has confirmed that it knows no ID. */
+  /**
+   * If false, the proposal is valid only together with the first member name that is published. If true, every member
+   * has confirmed that it knows no ID.
+   */
   readonly isLate: boolean;
 }
 
-/** What a lease has left, to be written into the replicated state. */
+/** The remaining TTL of a lease, to be stored in the replicated state. */
 export interface LeaseCheckpoint {
   readonly id: LeaseId;
-  /** Seconds; 0: its whole TTL, since it was renewed after the last checkpoint. */
+  /** In seconds. 0 means the full TTL, because the lease was renewed after its last checkpoint. */
   readonly remainingTtl: number;
 }
 
@@ -66,9 +70,9 @@ export type Command =
   | { readonly type: "deleteRange"; readonly request: DeleteRangeRequest }
   | { readonly type: "txn"; readonly request: TxnRequest }
   | { readonly type: "compact"; readonly revision: number }
-  /** Raises the revision to at least this, and compacts all earlier revisions if it was lower. */
+  /** Raises the store's revision to `revision` and compacts all earlier revisions, if the current revision is lower. */
   | { readonly type: "bumpRevision"; readonly revision: number }
-  /** `ttl` in seconds. The id is chosen by the proposer, never 0n. */
+  /** `ttl` is in seconds. The proposer chooses the ID, which is never 0n. */
   | { readonly type: "leaseGrant"; readonly id: LeaseId; readonly ttl: number }
   | { readonly type: "leaseRevoke"; readonly id: LeaseId }
   | { readonly type: "leaseCheckpoint"; readonly checkpoints: readonly LeaseCheckpoint[] }
@@ -89,17 +93,20 @@ export type Command =
   | { readonly type: "memberUpdate"; readonly id: bigint; readonly peerUrls: readonly string[] }
   | { readonly type: "auth"; readonly change: AuthChange };
 
-/** For whom a command is: a user by name, the cluster itself, or null: who has not said. */
+/** The identity on whose behalf a command runs: a user name, `CLUSTER`, or null if the command names none. */
 export type Principal = string | null;
-/** No user has this name. */
+/** The principal of the commands that the cluster issues itself. No user can have this name. */
 export const CLUSTER: Principal = "";
 
 const SIGNATURE_BYTES = 3;
 const utf8 = new TextEncoder();
-/** A name that begins with a byte order mark is not the one without it. */
+/** Preserves a leading byte order mark, so that names with and without one stay distinct. */
 const nameDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** The command with the name of whom it is for. Members sign what they want themselves, and what users want. */
+/**
+ * Prefixes a command with its principal, or returns it unchanged if that is null. Members use this both for users'
+ * commands and for their own.
+ */
 export function signed(principal: Principal, command: Uint8Array): Uint8Array {
   if (principal === null) return command;
   const name = utf8.encode(principal);
@@ -112,7 +119,7 @@ export function signed(principal: Principal, command: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** What a member wants of the others on its own account. */
+/** Encodes a command that a member issues on behalf of the cluster instead of a user. */
 export function clusterCommand(command: Command): Uint8Array {
   return signed(CLUSTER, encodeCommand(command));
 }
@@ -122,7 +129,7 @@ export function principalOf(command: Uint8Array): Principal {
   return nameDecoder.decode(command.subarray(SIGNATURE_BYTES, bodyOffset(command)));
 }
 
-/** A `CommandKind`, whoever it is for. */
+/** Returns the command's `CommandKind`, skipping any `signed` header, or undefined if the command is empty. */
 export function kindOf(command: Uint8Array): number | undefined {
   return command[0] === CommandKind.signed ? command[bodyOffset(command)] : command[0];
 }
@@ -131,10 +138,13 @@ function bodyOffset(command: Uint8Array): number {
   return SIGNATURE_BYTES + (command[1] ?? 0) + ((command[2] ?? 0) << 8);
 }
 
-/** Commands share chunks, to save an allocation each. Not with responses, which a pending command would keep in memory. */
+/**
+ * Commands share buffer chunks, which saves an allocation per command. Responses use a separate writer, because a
+ * pending command would otherwise keep them in memory.
+ */
 const commandWriter: Writer = new Writer();
 
-/** A command made from the bytes that a client sent. */
+/** Builds a command from the encoded request that a client sent, without re-encoding it. */
 export function rawCommand(
   kind: typeof CommandKind.put | typeof CommandKind.deleteRange | typeof CommandKind.txn,
   requestBytes: Uint8Array,
@@ -156,7 +166,7 @@ export function encodeCommand(command: Command): Uint8Array {
     default: {
       commandWriter.begin();
       write(commandWriter, command);
-      // The kind is written as a tag is: one byte.
+      // The kind is a single byte, so it can be written like a tag.
       commandWriter.tag(CommandKind[command.type]);
       return commandWriter.finish();
     }
@@ -165,7 +175,7 @@ export function encodeCommand(command: Command): Uint8Array {
 
 type SmallCommand = Exclude<Command, { type: "put" | "deleteRange" | "txn" }>;
 
-/** Fields in descending order, each as content, then tag: see `Writer`. */
+/** `Writer` writes backwards, so fields are written in descending order, each with its content before its tag. */
 function write(w: Writer, command: SmallCommand): void {
   switch (command.type) {
     case "compact":
@@ -231,7 +241,10 @@ function writeTexts(w: Writer, tag: number, texts: readonly string[]): void {
   }
 }
 
-/** @throws QuorateError if the bytes are no command; MALFORMED_COMMAND if they may be one of a later version */
+/**
+ * @throws QuorateError if the bytes are not a valid command. The code is MALFORMED_COMMAND if a later version may have
+ * written them.
+ */
 export function decodeCommand(bytes: Uint8Array): Command {
   const kind = bytes[0];
   switch (kind) {
@@ -300,7 +313,7 @@ function malformed(found: string): QuorateError {
   );
 }
 
-/** Fields by number: varints both as 64-bit and as plain numbers, and texts. */
+/** Decoded fields by field number. Each varint is available both as a bigint (`ids`) and as a number. */
 interface Fields {
   readonly ids: Record<number, bigint>;
   readonly numbers: Record<number, number>;

@@ -1,4 +1,4 @@
-/** CRC-32C (Castagnoli), as HashKV uses it: over byte strings and numbers, one after the other. */
+/** CRC-32C (Castagnoli) over a sequence of byte strings and numbers, as used by HashKV. */
 import type { ByteString } from "../../shared/wire/kv.ts";
 
 const POLYNOMIAL = 0x82f63b78;
@@ -11,7 +11,7 @@ const table: Uint32Array<ArrayBuffer> = Uint32Array.from({ length: 256 }, (_, by
 
 const TWO_32 = 4294967296;
 
-/** A checksum that is fed piece by piece. */
+/** An incrementally computed checksum. */
 export class Crc32c {
   #crc = -1;
 
@@ -23,19 +23,19 @@ export class Crc32c {
     this.#crc = crc;
   }
 
-  /** The eight bytes, low first, of a whole number from 0 to 2^53 - 1. */
+  /** Adds an integer from 0 to 2^53 - 1, as eight little-endian bytes. */
   number(value: number): void {
     this.#word(value >>> 0);
     this.#word(Math.floor(value / TWO_32));
   }
 
-  /** The eight bytes, low first. */
+  /** Adds a 64-bit integer, as eight little-endian bytes. */
   int64(value: bigint): void {
     this.#word(Number(BigInt.asUintN(32, value)));
     this.#word(Number(BigInt.asUintN(32, value >> 32n)));
   }
 
-  /** An unsigned 32-bit number. More may be added afterwards. */
+  /** The checksum so far, as an unsigned 32-bit number. More data can be added afterwards. */
   get value(): number {
     return (this.#crc ^ -1) >>> 0;
   }

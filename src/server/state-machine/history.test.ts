@@ -13,7 +13,7 @@ function change(revision: number, sub: number): KeyRecord {
   return makeRecord("k", revision, revision, 1, "", 0n, sub, false, null);
 }
 
-test("changes, sums and searches are those of a plain list, across blocks and drops", () => {
+test("changes, totals and searches match a plain array, across block boundaries and drops", () => {
   const step = fc.oneof(
     {
       weight: 4,
@@ -85,7 +85,7 @@ test("changes, sums and searches are those of a plain list, across blocks and dr
   );
 });
 
-test("what is not there cannot be asked for or dropped; dropping twice is no error", () => {
+test("reading or dropping an index out of range throws, but dropping already dropped changes does not", () => {
   const history = new History();
   for (let revision = 2; revision < 12; revision++) history.push(change(revision, 0), 0);
   history.dropBefore(4);

@@ -1,17 +1,17 @@
 /**
- * The changes of the keyspace in order of revision, and how many bytes each of them made superfluous.
+ * The changes to the keyspace in revision order, with a running total of the bytes that they superseded.
  *
  *      first ┐                                            ┌ end
  *     ┌──────▼─────────┬────────────────┬─────────────────▼┐     blocks of 1024
- *     │ gone │ 7 7 8 9 │ 10 11 12 12 12 │ 13 14 15         │     a change's record, by its revision
- *     │      │ + + + + │  +  +  +  +  + │  +  +  +         │     bytes superseded from the beginning up to it
+ *     │ gone │ 7 7 8 9 │ 10 11 12 12 12 │ 13 14 15         │     one record per change, shown by its revision
+ *     │      │ + + + + │  +  +  +  +  + │  +  +  +         │     running total of superseded bytes
  *     └────────────────┴────────────────┴──────────────────┘
  *
- * A version is superseded by the next change of its key, a tombstone by itself: once that change is at or below the
- * compacted revision, nobody can read it. So the difference of two sums is what a compaction frees, at once and
- * exactly, however far the sweeping behind it has come.
+ * A version is superseded by the next change to its key, and a tombstone supersedes itself. Once that change is at or
+ * below the compacted revision, the version cannot be read. The difference between two totals is therefore exactly the
+ * number of bytes that a compaction frees, and is known immediately, regardless of how far the sweep has progressed.
  *
- * Changes have indexes that stay when older ones are dropped.
+ * The index of a change stays the same when older changes are dropped.
  */
 import { assert, InvariantViolation } from "../../errors.ts";
 import { type KeyRecord, makeTombstone } from "./record.ts";
@@ -20,12 +20,12 @@ const BLOCK_BITS = 10;
 const BLOCK_SIZE = 1 << BLOCK_BITS;
 const BLOCK_MASK = BLOCK_SIZE - 1;
 
-/** Stands where a dropped change was, so that its value is not kept in memory by the rest of its block. */
+/** Placeholder for a dropped change, so that its block does not keep its value in memory. */
 const DROPPED: KeyRecord = makeTombstone("", 0, 0, null);
 
 interface Block {
   readonly records: KeyRecord[];
-  /** Sum up to and including each. Bytes. */
+  /** For each record, the running total of superseded bytes up to and including it. */
   readonly superseded: Float64Array;
 }
 
@@ -38,17 +38,17 @@ export class History {
   #superseded = 0;
   #supersededBeforeFirst = 0;
 
-  /** Index of the first change that is still here. */
+  /** Index of the oldest change that has not been dropped. */
   get first(): number {
     return this.#first;
   }
 
-  /** Index behind the last change. */
+  /** Index one past the last change. */
   get end(): number {
     return this.#end;
   }
 
-  /** Bytes superseded by all changes ever. */
+  /** Total bytes superseded by all changes, including dropped ones. */
   get superseded(): number {
     return this.#superseded;
   }
@@ -68,7 +68,7 @@ export class History {
   }
 
   at(index: number): KeyRecord {
-    // The text is made only when it is needed: this is asked with every write.
+    // Build the message only on failure, because this method is called for every write.
     if (index < this.#first || index >= this.#end) {
       assert(false, `history: no change ${index} in ${this.#first} to ${this.#end}`);
     }
@@ -103,7 +103,10 @@ export class History {
     return this.#supersededAt(this.indexOf(revision + 1) - 1);
   }
 
-  /** The first revision by which at least this many bytes were superseded; the last one if there never were. */
+  /**
+   * Returns the first revision at which the total of superseded bytes reaches `bytes`, or the last revision if it never
+   * does.
+   */
   revisionSuperseding(bytes: number): number {
     let low = this.#first;
     let high = this.#end - 1;
@@ -120,14 +123,14 @@ export class History {
     for (let index = Math.max(from, this.#first); index < this.#end; index++) if (!visit(this.#at(index))) return;
   }
 
-  /** Forgets all changes before an index. */
+  /** Drops all changes before `index`. */
   dropBefore(index: number): void {
     if (index <= this.#first) return;
     if (index > this.#end) throw new InvariantViolation(`history: cannot drop up to ${index} of ${this.#end}`);
     this.#supersededBeforeFirst = this.#supersededAt(index - 1);
     const blocks = Math.floor((index - this.#base) / BLOCK_SIZE);
     if (blocks > 0) {
-      // Also the last one, if it is full: `push` makes a new one.
+      // This may remove the last block too, if it is full. `push` then allocates a new one.
       this.#blocks.splice(0, blocks);
       this.#base += blocks * BLOCK_SIZE;
     }

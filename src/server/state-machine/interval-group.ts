@@ -1,17 +1,20 @@
 /**
- * One or several values in one field. Most watched keys have one watcher, and a `Set` for each of a million of them
- * would cost more than all the rest: so one value is held as itself, and only from two on as a set.
+ * A compact set of one or more values. Most watched keys have one watcher, and a `Set` for each of a million keys would
+ * dominate memory use. A single value is therefore stored directly, and a `Set` is used only for two or more.
  */
 export type Group<T extends object> = T | Set<T>;
 
-/** The group with `value` in it; `group` is used up. */
+/** Returns the group with `value` added. `group` may be modified, and must be replaced with the result. */
 export function addToGroup<T extends object>(group: Group<T> | undefined, value: T): Group<T> {
   if (group === undefined || group === value) return value;
   if (group instanceof Set) return group.add(value);
   return new Set([group, value]);
 }
 
-/** The group without `value`, or undefined when nothing is left; `group` is used up. */
+/**
+ * Returns the group without `value`, or undefined if it becomes empty. `group` may be modified, and must be replaced
+ * with the result.
+ */
 export function removeFromGroup<T extends object>(group: Group<T>, value: T): Group<T> | undefined {
   if (group === value) return undefined;
   if (!(group instanceof Set)) return group;

@@ -9,7 +9,7 @@ interface Item {
 
 const key = fc.string({ unit: fc.constantFrom("a", "b", "c", "\0", "\xff"), maxLength: 3 });
 
-test("stabbing finds exactly the values whose interval holds the key", () => {
+test("stab finds exactly the values whose interval contains the key", () => {
   const items = Array.from({ length: 4 }, (_, name): Item => ({ name }));
   const step = fc.record({
     insert: fc.boolean(),
@@ -47,11 +47,11 @@ test("stabbing finds exactly the values whose interval holds the key", () => {
   );
 });
 
-test("a stab among 100,000 intervals looks at a few dozen nodes", () => {
+test("a stab among 100,000 intervals visits only a few dozen nodes", () => {
   const tree = new IntervalTree<Item>();
   const count = 100_000;
   const name = (n: number): string => `key/${String(n).padStart(8, "0")}`;
-  // In ascending order: the worst for a tree that does not balance itself.
+  // Insert in ascending order, the worst case for an unbalanced tree.
   for (let n = 0; n < count; n++) tree.insert(name(2 * n), name(2 * n + 1), { name: n });
   for (const n of [0, 1, 777, 50_000, count - 1]) {
     const found: number[] = [];

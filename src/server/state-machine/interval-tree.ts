@@ -1,18 +1,18 @@
 /**
- * Which intervals hold a key? A balanced (AVL) tree of half-open intervals of byte strings, in the order of their
- * starts, where each node knows the furthest end below it.
+ * An interval tree that finds the intervals containing a key. It is an AVL tree of half-open intervals of byte strings,
+ * ordered by start, in which each node stores the maximum end in its subtree.
  *
- *                    [d, k) furthest z
- *                   /                 \
- *        [a, c) furthest c       [f, z) furthest z
+ *                    [d, k) maxEnd z
+ *                   /               \
+ *        [a, c) maxEnd c         [f, z) maxEnd z
  *
- * Looking for "x", the left half is passed over at once: nothing there reaches beyond "c". Only one path is walked
- * on which nothing may be found; every other subtree entered holds at least one interval with the key.
+ * A search for "x" skips the left subtree, because no interval in it extends beyond "c". A search follows at most one
+ * path that may have no match. Every other subtree that it enters has at least one interval containing the key.
  */
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { addToGroup, forEachInGroup, type Group, groupHas, removeFromGroup } from "./interval-group.ts";
 
-/** An exclusive end; null: unbounded. */
+/** The exclusive end of an interval, or null if it is unbounded. */
 export type IntervalEnd = ByteString | null;
 
 interface Node<T extends object> {
@@ -22,7 +22,7 @@ interface Node<T extends object> {
   left: Node<T> | null;
   right: Node<T> | null;
   height: number;
-  /** The furthest `to` in this subtree. */
+  /** The maximum `to` in this subtree. */
   maxEnd: IntervalEnd;
 }
 
@@ -30,17 +30,17 @@ export class IntervalTree<T extends object> {
   #root: Node<T> | null = null;
   #nodes = 0;
 
-  /** Different intervals held, each with one or more values. */
+  /** Number of distinct intervals. Each has one or more values. */
   get intervals(): number {
     return this.#nodes;
   }
 
-  /** Adds a value at [from, to). The same value at the same interval twice counts once. O(log n). */
+  /** Adds a value at [from, to). Adding the same value at the same interval again has no effect. O(log n). */
   insert(from: ByteString, to: IntervalEnd, value: T): void {
     this.#root = this.#insert(this.#root, from, to, value);
   }
 
-  /** Takes a value out again; false if it was not there. O(log n). */
+  /** Removes a value from [from, to). Returns false if it was not present. O(log n). */
   remove(from: ByteString, to: IntervalEnd, value: T): boolean {
     let node = this.#root;
     for (;;) {
@@ -61,8 +61,8 @@ export class IntervalTree<T extends object> {
   }
 
   /**
-   * Calls `visit` for each value whose interval holds `key`. The tree must not be changed meanwhile.
-   * @returns the number of nodes looked at: about log n plus a few for each interval found.
+   * Calls `visit` for each value whose interval contains `key` (a stabbing query). `visit` must not modify the tree.
+   * @returns the number of nodes visited: about log n, plus a few for each interval found.
    */
   stab(key: ByteString, visit: (value: T) => void): number {
     return stab(this.#root, key, visit);

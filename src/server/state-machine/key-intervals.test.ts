@@ -5,7 +5,7 @@ import { KeyIntervals } from "./key-intervals.ts";
 
 const key = fc.integer({ min: 0, max: 40 }).map((n) => String.fromCharCode(40 + n));
 
-test("a key is in the set exactly if one of the added intervals holds it", () => {
+test("has() is true if and only if an added interval contains the key", () => {
   const interval = fc.record({ from: key, to: fc.oneof({ weight: 9, arbitrary: key }, fc.constant(null)) });
   fc.assert(
     fc.property(fc.array(interval, { maxLength: 12 }), fc.array(interval, { maxLength: 6 }), (own, others) => {
@@ -23,14 +23,14 @@ test("a key is in the set exactly if one of the added intervals holds it", () =>
   );
 });
 
-test("a range is in the set exactly if each of its keys is", () => {
+test("hasAll() is true if and only if every key of the range is in the set", () => {
   const interval = fc.record({ from: key, to: fc.oneof({ weight: 9, arbitrary: key }, fc.constant(null)) });
   fc.assert(
     fc.property(fc.array(interval, { maxLength: 12 }), interval, (all, { from, to }) => {
       const intervals = new KeyIntervals();
       for (const added of all) intervals.add(added.from, added.to);
       const within = [from];
-      // Behind the last key that intervals end at all are alike.
+      // All keys past the largest possible interval end behave the same, so checking a few of them is enough.
       for (let n = 40; n < 83; n++) {
         const probe = String.fromCharCode(n);
         if (probe >= from && (to === null || probe < to)) within.push(probe);

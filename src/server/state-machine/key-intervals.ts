@@ -1,25 +1,25 @@
 /**
- * A set of keys given as half-open intervals, for questions about keys and ranges of them.
+ * A set of keys defined by half-open intervals, with membership tests for keys and ranges.
  *
- * Kept as disjoint intervals in order, so that a request with tens of thousands of deletions and puts is checked in
- * time for a sort and not for their product.
+ * The intervals are kept sorted and disjoint, so that checking a request with tens of thousands of deletes and puts
+ * costs about as much as a sort, instead of comparing every put with every delete.
  */
 import type { ByteString } from "../../shared/wire/kv.ts";
 
 interface Interval {
   from: ByteString;
-  /** null: no end. */
+  /** The exclusive end, or null if unbounded. */
   to: ByteString | null;
 }
 
 export class KeyIntervals {
-  /** In order, with gaps between them. */
+  /** Sorted, and neither overlapping nor adjacent. */
   readonly #intervals: Interval[] = [];
 
-  /** Adds keys with `from` <= key < `to` (null: no end). */
+  /** Adds the keys with `from` <= key < `to`. A null `to` means unbounded. */
   add(from: ByteString, to: ByteString | null): void {
     if (to !== null && to <= from) return;
-    // All that touch the new one become one with it.
+    // Merge the new interval with all intervals that overlap or touch it.
     let first = this.#firstIndexAfter(from);
     const before = this.#before(first);
     if (before !== undefined && (before.to === null || before.to >= from)) first--;
@@ -42,19 +42,22 @@ export class KeyIntervals {
     return interval !== undefined && (interval.to === null || key < interval.to);
   }
 
-  /** Whether all keys with `from` <= key < `to` (null: no end) are in it; `from` always counts among them. */
+  /**
+   * Returns true if the set contains all keys with `from` <= key < `to` (unbounded if null). `from` must be in the set
+   * even if the range is empty.
+   */
   hasAll(from: ByteString, to: ByteString | null): boolean {
     const interval = this.#before(this.#firstIndexAfter(from));
     if (interval === undefined) return false;
     return interval.to === null || (from < interval.to && to !== null && to <= interval.to);
   }
 
-  /** Avoids index -1, which V8 looks up as a property name. */
+  /** Returns the interval before `index`, if any. Avoids index -1, which V8 looks up as a property name. */
   #before(index: number): Interval | undefined {
     return index === 0 ? undefined : this.#intervals[index - 1];
   }
 
-  /** Index of the first interval that begins behind `key`. */
+  /** Returns the index of the first interval that starts after `key`. */
   #firstIndexAfter(key: ByteString): number {
     let low = 0;
     let high = this.#intervals.length;

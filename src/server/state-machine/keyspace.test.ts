@@ -13,7 +13,7 @@ function plain({ key, createRevision, modRevision, version, value, lease }: KeyV
   return { key, createRevision, modRevision, version, value, lease };
 }
 
-/** The same result with records reduced to what a client sees, and errors to their codes. */
+/** Strips internal fields from a result's records, and replaces an error with its code. */
 function toModelResult(result: CommandResult): ModelResult {
   if (result.type === "error") return { type: "error", revision: result.revision, code: result.error.code };
   return stripInternals(result) as ModelResult;
@@ -48,7 +48,7 @@ function restore(image: KeyspaceImage, chunkBytes: number): Keyspace {
   return loader.finish();
 }
 
-/** Everything that anybody can find out about a keyspace. */
+/** Collects the observable keys, history, sizes, leases and alarms of a keyspace, for comparison with the model. */
 function observableState(keyspace: Keyspace): unknown {
   const { revision, compactRevision } = keyspace;
   const ranges: unknown[] = [];
@@ -118,12 +118,12 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ type: "thaw" as const }) },
 );
 
-test("random commands, sweeps, images and restarts: all answers and all that is visible are the naive model's", () => {
+test("results and observable state match the reference model under random commands, sweeps, freezes and restores", () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 5, maxLength: 60, size: "max" }), (steps) => {
       const model = new Model();
       let keyspace = new Keyspace();
-      // Sees only the commands.
+      // Receives only the commands, without explicit sweeps or restores.
       const twin = new Keyspace();
       let frozen: { image: KeyspaceImage; hash: KeyspaceHash; state: unknown } | null = null;
       for (const action of steps) {
@@ -179,9 +179,9 @@ test("random commands, sweeps, images and restarts: all answers and all that is 
   );
 });
 
-test("a command of a later version stops a member, which would part from the others without it", () => {
+test("a command from a newer version throws, because skipping it would make the member diverge", () => {
   const keyspace = new Keyspace();
   assert.throws(() => keyspace.apply(Uint8Array.of(99, 8, 1)), { code: "MALFORMED_COMMAND" });
-  // What a client can bring about is an answer: on all members the same.
+  // A malformed client request yields an error result instead, which is the same on all members.
   assert.equal(keyspace.apply(Uint8Array.of(CommandKind.put, 0xff)).type, "error");
 });

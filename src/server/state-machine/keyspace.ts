@@ -1,20 +1,23 @@
 /**
- * The keyspace: what the log means. Commands go in, in the order of the log; results, reads, changes and images come
- * out. The same commands give the same state, the same results and the same hash on every member and in every run.
+ * The keyspace is the replicated state machine. It applies commands in log order, and serves reads, the change history
+ * and point-in-time images for snapshots. The same commands produce the same state, results and hash on every member
+ * and in every run.
  *
- * For: etcd's data model exactly (revisions, versions, ranges, transactions, leases, compaction), members and alarms.
+ * It implements etcd's data model exactly (revisions, versions, ranges, transactions, leases, compaction), plus members
+ * and alarms.
  *
- * Promises: `apply` never throws for a command, whatever its bytes; a command does everything or nothing; freezing
- * takes no time that grows with the number of keys; sweeping can never be seen in any result.
+ * Guarantees: `apply` throws only for a command that this version cannot decode or for a broken invariant. Commands are
+ * atomic. The cost of `freeze` does not depend on the number of keys. Sweeping never affects a result.
  *
- * Must not know: time (the leader decides what expired), chance (proposers choose ids), disks, networks and engines.
+ * It must not depend on time (the leader decides when leases expire), randomness (proposers choose IDs), disks,
+ * networks or consensus engines.
  *
  *     keyspace.ts ─┬─ txn.ts ── range.ts ── mvcc.ts ─┬─ tree.ts      newest record of each key
- *      (this file) ├─ leases.ts                      └─ history.ts   changes in order
+ *      (this file) ├─ leases.ts                      └─ history.ts   changes in revision order
  *                  ├─ members.ts  alarms.ts
- *                  ├─ auth/auth.ts                  users, roles, and what they may do
- *                  ├─ command.ts                    what an entry says
- *                  └─ snapshot-writer.ts  loader.ts           snapshots, hash
+ *                  ├─ auth/auth.ts                    users, roles and permissions
+ *                  ├─ command.ts                      command encoding
+ *                  └─ snapshot-writer.ts  loader.ts   snapshots and hashing
  */
 import { QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -46,23 +49,23 @@ import { applyDeleteRange, applyPut, applyTxn, executeReadOnly, hasPuts, type St
 export type { KeyspaceHash, KeyspaceImage } from "./snapshot-writer.ts";
 export { isReadOnly, isSerializable } from "./txn.ts";
 
-/** What a command did. `revision` is the store's after it. */
+/** The result of applying a command. `revision` is the store's revision after the command. */
 export type CommandResult =
   | { readonly type: "put"; readonly revision: number; readonly result: PutResult }
   | { readonly type: "deleteRange"; readonly revision: number; readonly result: DeleteRangeResult }
   | { readonly type: "txn"; readonly revision: number; readonly result: TxnResult }
   | { readonly type: "compact"; readonly revision: number }
-  /** `ttl` in seconds, as granted. */
+  /** `ttl` is the granted TTL in seconds. */
   | { readonly type: "leaseGrant"; readonly revision: number; readonly id: LeaseId; readonly ttl: number }
-  /** All others. */
+  /** Any other successful command. */
   | { readonly type: "done"; readonly revision: number }
-  /** Nothing was changed. */
+  /** The command was rejected and changed nothing. */
   | { readonly type: "error"; readonly revision: number; readonly error: QuorateError };
 
 export interface KeyspaceOptions {
   /**
-   * Superseded history that a frozen image may keep in memory (bytes) before it is given up. Local: members may differ.
-   * Default 1 GiB.
+   * Maximum bytes of compacted history that a frozen image may keep in memory before it is invalidated. This setting is
+   * local and may differ between members. Default 1 GiB.
    */
   readonly maxPinnedBytes?: number;
 }
@@ -77,7 +80,7 @@ export class Keyspace implements HistorySource {
   readonly #auth: Auth;
   readonly #state: State;
 
-  /** @param loaded what a snapshot held; without it the keyspace is empty, at revision 1 */
+  /** @param loaded state read from a snapshot; if omitted, the keyspace starts empty at revision 1 */
   constructor(options: KeyspaceOptions = {}, loaded?: LoadedState) {
     this.#mvcc = new Mvcc(options.maxPinnedBytes ?? DEFAULT_MAX_PINNED_BYTES, loaded?.mvcc);
     this.#leases = loaded?.leases ?? new Leases();
@@ -87,7 +90,7 @@ export class Keyspace implements HistorySource {
     this.#state = { mvcc: this.#mvcc, leases: this.#leases, counts: new OperationCounts() };
   }
 
-  /** Carried over to the keyspace that replaces this one after a snapshot. */
+  /** Operation counters for metrics. They are carried over when an installed snapshot replaces this keyspace. */
   get counts(): OperationCounts {
     return this.#state.counts;
   }
@@ -101,22 +104,24 @@ export class Keyspace implements HistorySource {
     return this.#mvcc.revision;
   }
 
-  /** The oldest revision that can be read; -1: never compacted. */
+  /** The oldest readable revision, or -1 if the store has never been compacted. */
   get compactRevision(): number {
     return this.#mvcc.compactRevision;
   }
 
-  /** Living keys. */
+  /** The number of live (not deleted) keys. */
   get keyCount(): number {
     return this.#mvcc.keyCount;
   }
 
-  /** Bytes of leases, and of living keys in their newest versions, each with its overhead: what the quota is about. */
+  /**
+   * Bytes used by leases and by the newest versions of live keys, including overhead. The quota applies to this size.
+   */
   get liveBytes(): number {
     return this.#mvcc.liveBytes + this.#leases.size * LEASE_BYTES;
   }
 
-  /** Bytes of what can be read at older revisions only. 0 after a compaction to the newest one. */
+  /** Bytes of old versions and tombstones that have not been compacted. 0 after a compaction to the newest revision. */
   get historyBytes(): number {
     return this.#mvcc.historyBytes;
   }
@@ -140,10 +145,10 @@ export class Keyspace implements HistorySource {
   // Commands
 
   /**
-   * Carries out a command of the log. What it cannot or must not do is a result of type "error".
-   * @param respond false if no client waits on this member: a transaction's `responses` are then left empty
-   * @throws QuorateError MALFORMED_COMMAND if this version cannot read it: then the member must not go on, it would part
-   * from the others, which may carry it out
+   * Applies a command from the log. An invalid or forbidden command returns a result of type "error".
+   * @param respond false if no client is waiting on this member; a transaction's `responses` are then left empty
+   * @throws QuorateError MALFORMED_COMMAND if this version cannot decode the command. The member must then stop, or it
+   * would diverge from members that can apply it.
    */
   apply(command: Uint8Array, respond = true): CommandResult {
     try {
@@ -153,7 +158,7 @@ export class Keyspace implements HistorySource {
       if (this.#auth.isEnabled) authorize(this.#auth, this.#leases, principalOf(command), decoded);
       return this.#execute(decoded, respond);
     } catch (error) {
-      // Anything else is a broken invariant, or an entry that others may carry out: the member must stop.
+      // A broken invariant, or a command that newer members may be able to apply, must stop this member.
       if (!(error instanceof QuorateError) || error.code === "MALFORMED_COMMAND") throw error;
       return { type: "error", revision: this.#mvcc.revision, error };
     }
@@ -216,7 +221,7 @@ export class Keyspace implements HistorySource {
     return { type: "done", revision: mvcc.revision };
   }
 
-  /** Ends a lease and deletes its keys, in order, with one revision. */
+  /** Revokes a lease and deletes its keys in key order, in one revision. Returns the store's revision. */
   #revoke(id: LeaseId): number {
     if (this.#leases.get(id) === null) throw etcdErrors.leaseNotFound();
     for (const key of this.#leases.keys(id)) {
@@ -228,20 +233,20 @@ export class Keyspace implements HistorySource {
     return this.#mvcc.end();
   }
 
-  /** While a member is out of space, nothing may grow. */
+  /** Rejects a command that adds data while a NOSPACE or CORRUPT alarm is active. */
   #requireSpace(): void {
     this.#requireNotCorrupt();
     if (this.#alarms.has(AlarmType.noSpace)) throw etcdErrors.noSpace();
   }
 
-  /** While members are known to differ, nothing may be written. What each of them has can be read, and saved. */
+  /** Rejects writes while a CORRUPT alarm is active. Each member's data can still be read and backed up. */
   #requireNotCorrupt(): void {
     if (this.#alarms.has(AlarmType.corrupt)) throw etcdErrors.corrupt();
   }
 
   /**
-   * Takes over what a committed membership entry says.
-   * @throws QuorateError if this version cannot read it
+   * Applies a committed membership entry to the member list.
+   * @throws QuorateError if this version cannot decode the entry
    */
   applyMembership(context: Uint8Array): void {
     this.#members.apply(decodeMemberContext(context));
@@ -249,20 +254,24 @@ export class Keyspace implements HistorySource {
 
   // Reads
 
-  /** @throws QuorateError if the revision is compacted or lies in the future */
+  /** @throws QuorateError if the revision is compacted or in the future */
   range(request: RangeRequest): RangeResult {
     this.counts.ranges++;
     return executeRange(this.#mvcc, request);
   }
 
-  /** Answers a transaction for which `isReadOnly`. @throws QuorateError */
+  /**
+   * Executes a transaction that satisfies `isReadOnly`.
+   * @throws QuorateError if a range is invalid or the response would be too large
+   */
   readTxn(request: TxnRequest): TxnResult {
     return executeReadOnly(this.#state, request);
   }
 
   /**
-   * A range in pages of at most `maxBytes`, all of the revision that is current now (or asked for); other calls may
-   * come in between. @throws QuorateError as `range`, also from `next` if the revision is compacted meanwhile
+   * Reads a range in pages of at most `maxBytes`, all at the requested revision (by default, the current one). Commands
+   * may be applied between pages.
+   * @throws QuorateError like `range`; `next` also throws if the revision has been compacted in the meantime
    */
   pages(request: RangeRequest, maxBytes: number): Generator<RangeResult, void, undefined> {
     this.counts.ranges++;
@@ -279,12 +288,15 @@ export class Keyspace implements HistorySource {
 
   // Housekeeping
 
-  /** Frees memory behind a compaction, of at most this many records. Returns whether there is more to do now. */
+  /** Frees the memory of up to `maxRecords` compacted records. Returns true if more can be freed now. */
   sweep(maxRecords: number): boolean {
     return this.#mvcc.sweep(maxRecords);
   }
 
-  /** The smallest revision to compact to that halves a history which is over its budget; null if it is not over. */
+  /**
+   * Returns the smallest compaction revision that shrinks the history to half of its budget, or null if the history is
+   * within the budget.
+   */
   compactionTarget(budgetBytes: number): number | null {
     return this.#mvcc.compactionTarget(budgetBytes);
   }
@@ -294,12 +306,15 @@ export class Keyspace implements HistorySource {
     return this.#mvcc.pinnedBytes;
   }
 
-  /** Gives up all frozen images. Their readers get IMAGE_OVERTAKEN. */
+  /** Invalidates all frozen images. Reads in progress fail with IMAGE_OVERTAKEN. */
   releaseImages(): void {
     this.#mvcc.releaseAll();
   }
 
-  /** Everything as it is now, to be read in slices. Let go of it when it is not needed: read it, or `release` it. */
+  /**
+   * Returns a point-in-time image of the whole state, which can be read incrementally. The image pins history, so the
+   * caller must read it to the end or `release` it.
+   */
   freeze(): KeyspaceImage {
     return new FrozenKeyspace({
       mvcc: this.#mvcc,
@@ -314,7 +329,7 @@ export class Keyspace implements HistorySource {
   }
 }
 
-/** Makes a keyspace from the chunks of an image, whose borders do not matter. */
+/** Builds a keyspace from snapshot bytes, which may be split into chunks at any offsets. */
 export class KeyspaceLoader {
   readonly #reader = new SnapshotReader();
   readonly #options: KeyspaceOptions;
@@ -323,12 +338,12 @@ export class KeyspaceLoader {
     this.#options = options;
   }
 
-  /** @throws QuorateError if the bytes are no snapshot that this version can read */
+  /** @throws QuorateError if the bytes are not a snapshot that this version can read */
   push(chunk: Uint8Array): void {
     this.#reader.push(chunk);
   }
 
-  /** @throws QuorateError if something is missing */
+  /** @throws QuorateError if the snapshot is incomplete */
   finish(): Keyspace {
     return new Keyspace(this.#options, this.#reader.finish());
   }

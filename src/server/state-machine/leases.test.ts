@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { codeOf, Driver, deleteOp, putOp } from "./testing/driver.ts";
 
-test("grants: ids are unique and not 0, TTLs have a least and a largest value", () => {
+test("a grant requires a unique non-zero ID, raises a small TTL to the minimum and rejects a TTL above the maximum", () => {
   const driver = new Driver();
   assert.equal(driver.grant(1n, 10), 10);
   assert.equal(driver.grant(-5n, 0), 1);
@@ -30,11 +30,11 @@ test("grants: ids are unique and not 0, TTLs have a least and a largest value", 
     ],
   );
   assert.equal(driver.keyspace.leases.size, 4);
-  // No change of a key, no revision.
+  // Grants change no keys, so the revision does not advance.
   assert.equal(driver.keyspace.revision, 1);
 });
 
-test("a key hangs on the lease of its last put; revoking deletes the keys in order, with one revision", () => {
+test("a key is attached to the lease of its last put; revocation deletes the keys in order, in one revision", () => {
   const driver = new Driver();
   driver.grant(1n);
   driver.grant(2n);
@@ -64,7 +64,7 @@ test("a key hangs on the lease of its last put; revoking deletes the keys in ord
   assert.equal(driver.keyspace.revision, now);
 });
 
-test("checkpoints are kept until the next; those of leases that are gone are passed over", () => {
+test("a checkpoint is kept until the next one replaces it; checkpoints of unknown leases are ignored", () => {
   const driver = new Driver();
   driver.grant(1n, 100);
   driver.apply({

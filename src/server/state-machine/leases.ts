@@ -1,42 +1,48 @@
 /**
- * Leases as the log knows them: which exist, for how long they were granted, and which keys hang on each. The same on
- * all members. Time is not here: the leader counts down (`lessor.ts`) and proposes a revocation.
+ * The replicated part of leases: their IDs, granted TTLs and attached keys. It is identical on all members and does not
+ * track time. The leader tracks deadlines (`lessor.ts`) and proposes the revocation of expired leases.
  */
 
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
 
-/** Seconds; about 285 years. More is refused, as in etcd. */
+/** About 285 years. A larger TTL is rejected, as in etcd. */
 const MAX_LEASE_TTL_SECONDS = 9_000_000_000;
 
-/** Seconds. A smaller TTL is raised to it. Proposers may ask for more (etcd: one and a half election timeouts). */
+/**
+ * A smaller TTL is raised to this value. The proposer may enforce a higher minimum (etcd uses 1.5 election timeouts).
+ */
 const MIN_LEASE_TTL_SECONDS = 1;
 
-/** What a lease costs in the quota beside its keys, and in the memory of a leader (bytes): measured, rounded. */
+/**
+ * Bytes charged to the quota for each lease, excluding its keys. This is the measured memory use on a leader, rounded.
+ */
 export const LEASE_BYTES = 384;
 
-/** A grant. Never changed, but replaced. */
+/** A granted lease. It is immutable: an update replaces the object. */
 export interface Lease {
   readonly id: LeaseId;
-  /** Seconds, as granted. */
+  /** The granted TTL in seconds. */
   readonly ttl: number;
-  /** Seconds left at the last checkpoint; 0: there was none since the grant or the last renewal. */
+  /**
+   * Seconds remaining at the last checkpoint, or 0 if there has been no checkpoint since the grant or the last renewal.
+   */
   readonly remainingTtl: number;
 }
 
-/** What everybody may ask. */
+/** A read-only view of the leases. */
 export interface LeaseRegistry {
   readonly size: number;
   get(id: LeaseId): Lease | null;
-  /** The keys on a lease in order; none for one that does not exist. */
+  /** Returns the keys attached to a lease, sorted. The list is empty for an unknown lease. */
   keys(id: LeaseId): ByteString[];
-  /** All leases in the order of their grants. */
+  /** Returns all leases in the order in which they were granted. */
   list(): Lease[];
 }
 
 export class Leases implements LeaseRegistry {
   readonly #leases = new Map<LeaseId, Lease>();
-  /** Only leases with keys. */
+  /** Attached keys by lease. A lease without keys has no entry. */
   readonly #keys = new Map<LeaseId, Set<ByteString>>();
 
   get size(): number {
@@ -55,7 +61,7 @@ export class Leases implements LeaseRegistry {
     return [...this.#leases.values()];
   }
 
-  /** @throws QuorateError if the id is 0n or taken, or the TTL too large */
+  /** @throws QuorateError if the ID is 0n or already in use, or if the TTL is too large */
   grant(id: LeaseId, ttl: number): Lease {
     if (id === 0n) throw etcdErrors.leaseNotFound();
     if (ttl > MAX_LEASE_TTL_SECONDS) throw etcdErrors.leaseTtlTooLarge();
@@ -65,26 +71,26 @@ export class Leases implements LeaseRegistry {
     return lease;
   }
 
-  /** Puts back what a snapshot holds. Returns false for an id that is there already. */
+  /** Restores a lease from a snapshot. Returns false if the ID already exists. */
   restore(lease: Lease): boolean {
     if (this.#leases.has(lease.id)) return false;
     this.#leases.set(lease.id, lease);
     return true;
   }
 
-  /** Forgets a lease. Its keys must be deleted by the caller, who has asked for them before. */
+  /** Removes a lease. The caller must first fetch its keys with `keys`, and is responsible for deleting them. */
   revoke(id: LeaseId): void {
     this.#leases.delete(id);
     this.#keys.delete(id);
   }
 
-  /** Notes how many seconds a lease has left; 0: all of them. Unknown leases are passed over: revoked meanwhile. */
+  /** Records a lease's remaining TTL in seconds; 0 means the full TTL. Ignores a lease that has since been revoked. */
   checkpoint(id: LeaseId, remainingTtl: number): void {
     const lease = this.#leases.get(id);
     if (lease !== undefined) this.#leases.set(id, { ...lease, remainingTtl });
   }
 
-  /** Hangs a key on a lease (0n: on none), after it hung on `before`. */
+  /** Moves a key from lease `previousId` to lease `id`. For both, 0n means no lease. */
   attach(key: ByteString, id: LeaseId, previousId: LeaseId): void {
     if (id === previousId) return;
     this.detach(key, previousId);

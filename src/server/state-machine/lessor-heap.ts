@@ -1,11 +1,11 @@
 /**
- * A binary heap of things with a deadline; the earliest is on top. An entry knows its own place, so that one in the
- * middle can be moved or taken out in O(log n).
+ * A binary min-heap ordered by deadline. Each entry stores its own heap index, so any entry can be rescheduled or
+ * removed in O(log n).
  */
 export interface DeadlineEntry {
-  /** Milliseconds on the caller's clock. Change it only through the heap. */
+  /** The deadline, in milliseconds on the caller's clock. Change it only through the heap. */
   at: number;
-  /** Place in the heap; -1: not in it. Kept by the heap. */
+  /** The entry's index in the heap, or -1 if it is not in the heap. Maintained by the heap. */
   slot: number;
 }
 
@@ -16,12 +16,12 @@ export class DeadlineHeap<T extends DeadlineEntry> {
     return this.#entries.length;
   }
 
-  /** The entry that is due first. */
+  /** The entry with the earliest deadline, or null if the heap is empty. */
   get first(): T | null {
     return this.#entries[0] ?? null;
   }
 
-  /** Puts an entry in, or moves one that is in already. */
+  /** Inserts an entry, or reschedules it if it is already in the heap. */
   set(entry: T, at: number): void {
     entry.at = at;
     if (entry.slot < 0) {
@@ -31,7 +31,7 @@ export class DeadlineHeap<T extends DeadlineEntry> {
     this.#siftDown(this.#siftUp(entry));
   }
 
-  /** Takes an entry out; one that is not in is left alone. */
+  /** Removes an entry. Does nothing if it is not in the heap. */
   remove(entry: T): void {
     const { slot } = entry;
     if (slot < 0) return;

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { Lessor } from "./lessor.ts";
 import { type DeadlineEntry, DeadlineHeap } from "./lessor-heap.ts";
 
-test("the heap gives the earliest first, through moves and removals", () => {
+test("the heap returns the earliest deadline first after any reschedules and removals", () => {
   const step = fc.oneof(
     fc.record({ op: fc.constant("set" as const), which: fc.nat(20), at: fc.nat(50) }),
     fc.record({ op: fc.constant("remove" as const), which: fc.nat(20), at: fc.constant(0) }),
@@ -40,7 +40,7 @@ test("the heap gives the earliest first, through moves and removals", () => {
   );
 });
 
-test("a lease lives for its time, and renewals start it again", () => {
+test("a lease expires after its TTL, and a renewal restarts the TTL", () => {
   const lessor = new Lessor();
   lessor.promote(0, []);
   lessor.granted(7n, 5, 1_000);
@@ -52,7 +52,7 @@ test("a lease lives for its time, and renewals start it again", () => {
   assert.deepEqual(lessor.expired(9_000, 10), [7n]);
 });
 
-test("what has expired cannot be renewed, and is reported again until it is revoked", () => {
+test("an expired lease cannot be renewed, and is reported repeatedly until it is revoked", () => {
   const lessor = new Lessor({ retryMs: 3_000 });
   lessor.promote(0, []);
   lessor.granted(7n, 5, 0);
@@ -69,7 +69,7 @@ test("what has expired cannot be renewed, and is reported again until it is revo
   assert.equal(lessor.renew(7n, 20_000), null);
 });
 
-test("only a leader counts", () => {
+test("only the leader tracks leases", () => {
   const lessor = new Lessor();
   lessor.granted(7n, 1, 0);
   assert.equal(lessor.renew(7n, 0), null);
@@ -81,7 +81,7 @@ test("only a leader counts", () => {
   assert.deepEqual(lessor.expired(1_000_000, 10), []);
 });
 
-test("a new leader gives the full time again, or what the checkpoint says, and never more than was granted", () => {
+test("a new leader restarts a lease with its full or checkpointed TTL, capped at the granted TTL, plus the grace period", () => {
   const lessor = new Lessor({ graceMs: 1_000 });
   lessor.promote(50_000, [
     { id: 1n, ttl: 10, remainingTtl: 0 },
@@ -94,7 +94,7 @@ test("a new leader gives the full time again, or what the checkpoint says, and n
   assert.equal(lessor.remaining(3n, 51_000), 30);
 });
 
-test("expiries keep to the rate", () => {
+test("expiries are rate limited", () => {
   const lessor = new Lessor({ expiriesPerSecond: 100 });
   lessor.promote(0, []);
   for (let id = 1n; id <= 200n; id++) lessor.granted(id, 1, 0);
@@ -105,7 +105,7 @@ test("expiries keep to the rate", () => {
   assert.equal(lessor.expired(1_500, 1_000).length, 50);
 });
 
-test("a pile-up of leases is spread at a promotion, and none is brought forward", () => {
+test("a new leader spreads out clustered deadlines, and no lease expires early", () => {
   const lessor = new Lessor({ expiriesPerSecond: 100, graceMs: 0 });
   const leases = Array.from({ length: 400 }, (_, index) => ({
     id: BigInt(index + 1),
@@ -128,7 +128,7 @@ test("a pile-up of leases is spread at a promotion, and none is brought forward"
   }
 });
 
-test("what is left of a long lease is written down, and forgotten when it is renewed", () => {
+test("the remaining TTL of a long lease is checkpointed, and a renewal resets the checkpoint", () => {
   const lessor = new Lessor({ checkpointIntervalMs: 300_000 });
   lessor.promote(0, []);
   lessor.granted(1n, 300, 0);
@@ -140,7 +140,7 @@ test("what is left of a long lease is written down, and forgotten when it is ren
   assert.equal(lessor.renew(2n, 400_000), 3_600);
   assert.equal(lessor.isCheckpointStale(2n), true);
   assert.deepEqual(lessor.checkpoints(400_000), [{ id: 2n, remainingTtl: 0 }]);
-  // Handed out is not applied: until then a renewal must not be answered by who has no proof of it.
+  // The reset has been returned but not applied, so the renewal must not be acknowledged yet.
   assert.equal(lessor.isCheckpointStale(2n), true);
   lessor.checkpointed(2n, 0, 400_000);
   assert.equal(lessor.isCheckpointStale(2n), false);
@@ -148,7 +148,7 @@ test("what is left of a long lease is written down, and forgotten when it is ren
   assert.deepEqual(lessor.checkpoints(700_000), [{ id: 2n, remainingTtl: 3_300 }]);
 });
 
-test("the order to forget a checkpoint stands until it is applied, and comes again only after a while", () => {
+test("a checkpoint reset stays pending until it is applied, and is repeated only after the retry delay", () => {
   const lessor = new Lessor({ checkpointIntervalMs: 300_000, retryMs: 3_000 });
   lessor.promote(0, [{ id: 2n, ttl: 3_600, remainingTtl: 600 }]);
   const reset = [{ id: 2n, remainingTtl: 0 }];
@@ -166,7 +166,7 @@ test("the order to forget a checkpoint stands until it is applied, and comes aga
   assert.deepEqual(lessor.checkpoints(304_100), [{ id: 2n, remainingTtl: 3_297 }]);
 });
 
-test("a checkpoint that is applied after the renewal that made it void is forgotten, too", () => {
+test("a stale checkpoint that is applied after the renewal is also reset", () => {
   const lessor = new Lessor({ checkpointIntervalMs: 300_000 });
   lessor.promote(0, []);
   lessor.granted(2n, 3_600, 0);
@@ -182,14 +182,14 @@ test("a checkpoint that is applied after the renewal that made it void is forgot
   lessor.checkpointed(9n, 0, 300_500);
 });
 
-test("a checkpoint that a predecessor wrote is forgotten at the first renewal", () => {
+test("the first renewal resets a checkpoint written by the previous leader", () => {
   const lessor = new Lessor();
   lessor.promote(0, [{ id: 2n, ttl: 3_600, remainingTtl: 100 }]);
   assert.equal(lessor.renew(2n, 99_000), 3_600);
   assert.deepEqual(lessor.checkpoints(99_000), [{ id: 2n, remainingTtl: 0 }]);
 });
 
-test("random lives agree with a plain model", () => {
+test("random grants, renewals, revocations and promotions match a reference model", () => {
   const step = fc.record({
     op: fc.constantFrom("grant", "renew", "revoke", "wait", "expire", "promote"),
     id: fc.bigInt({ min: 1n, max: 6n }),

@@ -1,13 +1,14 @@
 /**
- * The timed half of leases: who is alive until when. Only the leader counts; the leases themselves, and what hangs on
- * them, are in the replicated state (`leases.ts`), and an expiry becomes fact only when its revocation is applied.
+ * Tracks lease deadlines, on the leader only. The leases and their attached keys are part of the replicated state
+ * (`leases.ts`), so an expiry takes effect only when its revocation is applied.
  *
- *     granted ─▶ counting ─(deadline)─▶ expired: reported, again every 3 s, until `revoked`
- *                 ▲    │
- *                 └renew┘
+ *     granted ─▶ active ─(deadline)─▶ expired: reported every 3 s until `revoked` is called
+ *                ▲    │
+ *                └renew┘
  *
- * A new leader gives every lease its full time again (nobody could renew while there was no leader), or what was left
- * at the last checkpoint. Time only comes in as an argument: milliseconds of a clock that never jumps.
+ * A new leader restarts each lease from its last checkpoint or, if there is none, with its full TTL, because clients
+ * could not renew while there was no leader. The caller passes the time as an argument, in milliseconds on a monotonic
+ * clock.
  */
 
 import type { LeaseId } from "../../shared/wire/kv.ts";
@@ -16,24 +17,26 @@ import type { Lease } from "./leases.ts";
 import { type DeadlineEntry, DeadlineHeap } from "./lessor-heap.ts";
 
 export interface LessorOptions {
-  /** Leases reported as expired in one second, at most. */
+  /** The maximum number of leases reported as expired per second. */
   readonly expiriesPerSecond?: number;
-  /** What was handed out and has not been applied after this long is handed out again. */
+  /** Delay before an expiry or a checkpoint reset is reported again if it has not been applied. */
   readonly retryMs?: number;
-  /** How often what is left of a long lease is written down; leases shorter than this never are. */
+  /** Interval between checkpoints of a lease's remaining TTL. A lease shorter than this is never checkpointed. */
   readonly checkpointIntervalMs?: number;
-  /** Added to all leases at a promotion: clients need time to find the new leader. */
+  /** Extra time added to every lease when this member becomes leader, so that clients can find the new leader. */
   readonly graceMs?: number;
 }
 
-/** Checkpoints handed out by one call. */
+/** The maximum number of checkpoints returned by one call to `checkpoints`. */
 const CHECKPOINT_BATCH = 1_000;
-/** The rate is kept over windows of this length. */
+/** The expiry rate limit is enforced over windows of this length. */
 const RATE_WINDOW_MS = 500;
-/** At a promotion expiries are spread to this part of the rate, which leaves room for those that come in the ordinary way. */
+/**
+ * A new leader spreads deadlines to use at most this fraction of the expiry rate, leaving the rest for normal expiries.
+ */
 const PROMOTION_SHARE = 0.75;
 
-/** A lease on one of the two heaps. */
+/** A lease's entry in the expiry heap or the checkpoint heap. */
 class LeaseTimer implements DeadlineEntry {
   at = 0;
   slot = -1;
@@ -47,14 +50,14 @@ class LeaseTimer implements DeadlineEntry {
 class TrackedLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
-  /** When it expires; stays as it is while the expiry is being reported. */
+  /** The expiry time. It does not change when the expiry is reported again. */
   deadline: number;
-  /** When to report it: the deadline, later a retry. */
+  /** When to report the lease as expired: first at the deadline, then at each retry. */
   readonly expiry: LeaseTimer = new LeaseTimer(this);
   readonly checkpoint: LeaseTimer = new LeaseTimer(this);
   /**
-   * What the replicated state has, or is about to have. `void`: a checkpoint from before the last renewal, until the
-   * order to forget it is applied.
+   * Whether the replicated state has, or is about to have, a checkpoint of this lease. "void" means that the checkpoint
+   * predates the last renewal, and its reset (a checkpoint with `remainingTtl` 0) has not been applied yet.
    */
   checkpointed: "no" | "yes" | "void";
 
@@ -87,12 +90,15 @@ export class Lessor {
     this.#graceMs = options.graceMs ?? 0;
   }
 
-  /** Leases that are counted; 0 while not leading. */
+  /** The number of tracked leases; 0 unless this member is the leader. */
   get size(): number {
     return this.#leases.size;
   }
 
-  /** Starts counting all leases of the replicated state. Expiries that would pile up are spread, never brought forward. */
+  /**
+   * Starts tracking all leases when this member becomes leader. Deadlines that would exceed the expiry rate are
+   * postponed, never brought forward.
+   */
   promote(now: number, leases: Iterable<Lease>): void {
     this.demote();
     this.#isLeader = true;
@@ -101,7 +107,8 @@ export class Lessor {
       return { lease, deadline: now + this.#graceMs + remainingMs };
     });
     scheduled.sort((a, b) => a.deadline - b.deadline);
-    // No more than `perSecond` deadlines in any second: each lies a second or more behind the one that many before it.
+    // Allow at most `perSecond` deadlines in any second: each must be at least a second after the deadline `perSecond`
+    // positions earlier.
     const perSecond = Math.max(1, Math.floor(this.#expiriesPerSecond * PROMOTION_SHARE));
     scheduled.forEach((entry, index) => {
       const earlier = scheduled[index - perSecond];
@@ -110,7 +117,7 @@ export class Lessor {
     });
   }
 
-  /** Stops counting: another member leads. */
+  /** Stops tracking all leases when this member loses leadership. */
   demote(): void {
     this.#isLeader = false;
     this.#leases.clear();
@@ -120,14 +127,14 @@ export class Lessor {
     this.#windowCount = 0;
   }
 
-  /** A grant was applied. `ttl` in seconds. */
+  /** Called when a grant has been applied. `ttl` is in seconds. */
   granted(id: LeaseId, ttl: number, now: number): void {
     if (!this.#isLeader) return;
     this.revoked(id);
     this.#track({ id, ttl, remainingTtl: 0 }, now + 1_000 * ttl, now);
   }
 
-  /** A revocation was applied. */
+  /** Called when a revocation has been applied. */
   revoked(id: LeaseId): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
@@ -137,9 +144,9 @@ export class Lessor {
   }
 
   /**
-   * Gives a lease its full time again.
-   * @returns its time to live in seconds; null if it is unknown here or has expired: what has expired stays so, because
-   * its revocation may be on its way already.
+   * Resets a lease to its full TTL.
+   * @returns the TTL in seconds, or null if the lease is unknown or has expired. An expired lease cannot be renewed,
+   * because its revocation may already be in flight.
    */
   renew(id: LeaseId, now: number): number | null {
     const lease = this.#leases.get(id);
@@ -156,8 +163,8 @@ export class Lessor {
   }
 
   /**
-   * A checkpoint was applied, as `checkpoints` handed it out or as somebody else ordered it. `remainingTtl` in seconds;
-   * 0: the replicated state has no checkpoint of this lease any more.
+   * Called when a checkpoint has been applied, whether or not it came from this lessor's `checkpoints`. `remainingTtl`
+   * is in seconds; 0 means that the lease's checkpoint was reset.
    */
   checkpointed(id: LeaseId, remainingTtl: number, now: number): void {
     const lease = this.#leases.get(id);
@@ -167,21 +174,21 @@ export class Lessor {
       lease.checkpointed = "no";
       this.#scheduleCheckpoint(lease, now);
     } else if (lease.checkpointed === "no") {
-      // One from before a renewal came behind the order to forget it: that has to be given again.
+      // A checkpoint from before a renewal was applied after its reset, so the reset must be proposed again.
       lease.checkpointed = "void";
       this.#checkpoints.set(lease.checkpoint, now);
     }
   }
 
   /**
-   * True if the replicated state has, or may have, a checkpoint of this lease that a renewal made void: until the order
-   * to forget it is applied (`checkpointed`), a new leader would count down from that checkpoint.
+   * Returns true if the replicated state may hold a checkpoint that predates the lease's last renewal. Until the reset
+   * is applied (see `checkpointed`), a new leader would count down from that stale checkpoint.
    */
   isCheckpointStale(id: LeaseId): boolean {
     return this.#leases.get(id)?.checkpointed === "void";
   }
 
-  /** Whole seconds left; null if it is unknown here or has expired. */
+  /** Returns the remaining TTL in whole seconds, or null if the lease is unknown or has expired. */
   remaining(id: LeaseId, now: number): number | null {
     const lease = this.#leases.get(id);
     if (lease === undefined || lease.deadline <= now) return null;
@@ -189,8 +196,8 @@ export class Lessor {
   }
 
   /**
-   * Leases to revoke now, the longest overdue first: at most `limit`, and no more than the rate allows. Each comes again
-   * after a delay if it has not been revoked by then.
+   * Returns up to `limit` leases to revoke now, most overdue first, subject to the rate limit. A lease is returned
+   * again after `retryMs` if it has not been revoked by then.
    */
   expired(now: number, limit: number): LeaseId[] {
     if (now - this.#windowStart >= RATE_WINDOW_MS) {
@@ -209,8 +216,8 @@ export class Lessor {
   }
 
   /**
-   * What is to be written down now about long leases, so that the next leader does not start them over. The order to
-   * forget a checkpoint comes again after a delay if it has not been applied by then.
+   * Returns the checkpoints to propose now, so that the next leader does not restart long leases with their full TTL. A
+   * checkpoint reset is returned again after `retryMs` if it has not been applied by then.
    */
   checkpoints(now: number): LeaseCheckpoint[] {
     const due: LeaseCheckpoint[] = [];
@@ -233,7 +240,7 @@ export class Lessor {
     return due;
   }
 
-  /** When `expired` or `checkpoints` will next have something; null: never, as things are. */
+  /** The next time at which `expired` or `checkpoints` has work, or null if nothing is scheduled. */
   get nextDeadline(): number | null {
     const checkpoint = this.#checkpoints.first?.at ?? null;
     let expiry = this.#expiries.first?.at ?? null;

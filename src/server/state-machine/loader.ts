@@ -1,8 +1,8 @@
 /**
- * Reads a snapshot back (format: `snapshot-format.ts`). Bytes come in chunks with any borders. The tree is built from
- * the bottom, without a search for any key.
+ * Loads a snapshot (see `snapshot-format.ts`) from chunks that may be split at any offsets. The tree is built
+ * bottom-up, without key lookups.
  *
- * Whatever is wrong with the bytes is a `QuorateError` with code SNAPSHOT_DAMAGED, and no keyspace comes of it.
+ * Malformed input throws a `QuorateError` with code SNAPSHOT_DAMAGED, and produces no keyspace.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
@@ -18,11 +18,11 @@ import { BlockKind, FORMAT_VERSION, LEASE, MAGIC, MAX_BLOCK_BYTES, OLDER, SUB, T
 import { Tree } from "./tree.ts";
 import type { TreeBuilder } from "./tree-builder.ts";
 
-/** Bytes of a block's length. */
+/** Size of a block's length prefix. */
 const LENGTH_BYTES = 4;
 const BUFFER_GROWTH = 8;
 
-/** What a snapshot held. */
+/** The state read from a snapshot. */
 export interface LoadedState {
   readonly mvcc: MvccInitialState;
   readonly leases: Leases;
@@ -37,8 +37,9 @@ export class SnapshotReader {
   readonly #members = new Members();
   readonly #auth = new Auth();
   readonly #tree: TreeBuilder<Tree> = Tree.builder();
-  /** All records behind the compacted revision, as they came. */
+  /** All records newer than the compacted revision, in snapshot order. */
   readonly #changes: KeyRecord[] = [];
+  /** The changes made at the compacted revision itself. */
   readonly #floor: KeyRecord[] = [];
   #revision = 0;
   #compactRevision = 0;
@@ -49,7 +50,7 @@ export class SnapshotReader {
   /** Kind of the last block; 0 before the first. */
   #lastBlockKind = 0;
   #blocks = 0;
-  /** A block of which not all has come yet: its length so far, then its bytes. */
+  /** State of a partially received block: first its length prefix, then its content. */
   readonly #length = new Uint8Array(LENGTH_BYTES);
   #lengthFilled = 0;
   #block: Uint8Array | null = null;
@@ -80,7 +81,10 @@ export class SnapshotReader {
     }
   }
 
-  /** Takes what the current block lacks from the front of `bytes`; returns how much that was. */
+  /**
+   * Copies the start of `bytes` into the incomplete block, and parses the block once it is complete. Returns the number
+   * of bytes consumed.
+   */
   #fillBlock(bytes: Uint8Array): number {
     let block = this.#block as Uint8Array;
     const taken = Math.min(this.#blockLength - this.#blockFilled, bytes.length);
@@ -118,7 +122,7 @@ export class SnapshotReader {
     this.#blocks++;
     const kind = block[0] as number;
     const repeats = kind === BlockKind.leases || kind === BlockKind.records || kind === BlockKind.floor;
-    // Header and state are there once each; what may be missing is passed over.
+    // The header and state blocks must each appear exactly once. Optional block kinds may be skipped.
     const expected = this.#lastBlockKind < BlockKind.state ? this.#lastBlockKind + 1 : kind;
     if (kind !== expected || kind < this.#lastBlockKind || (kind === this.#lastBlockKind && !repeats)) {
       throw this.#damaged(`a block of kind ${kind} after one of kind ${this.#lastBlockKind}`);
@@ -221,7 +225,7 @@ export class SnapshotReader {
       if (record.modRevision > this.#compactRevision) this.#changes.push(record);
       else if (record.deleted) throw this.#damaged("an unreachable tombstone");
       if (this.#last !== null && record.key === this.#last.key) {
-        // Older versions follow down to the first that is visible at the compacted revision.
+        // Older versions follow, newest first, down to the version that is visible at the compacted revision.
         if (this.#last.modRevision <= this.#compactRevision) throw this.#damaged("an unreachable key version");
         if (!isBefore(record, this.#last)) throw this.#damaged("versions of a key that are not in order");
         setOlder(this.#last, record);
@@ -277,7 +281,9 @@ export class SnapshotReader {
     return makeRecord(key, createRevision, modRevision, version, value, lease, sub, false, null);
   }
 
-  /** The lease's own number, so that records share one object. Older versions may have had one that is gone. */
+  /**
+   * Returns the lease's own bigint, so that its records share one object. An old version may refer to a revoked lease.
+   */
   #internLeaseId(id: LeaseId): LeaseId {
     return this.#leases.get(id)?.id ?? id;
   }
@@ -293,13 +299,16 @@ export class SnapshotReader {
     if (r.position < r.length) throw this.#damaged("a trailer that is too long");
   }
 
-  /** The changes in order. Every revision behind the compacted one has some, numbered from 0 without a gap. */
+  /**
+   * Sorts the changes by revision and `sub`. Every revision after the compacted one must have at least one change, and
+   * its changes must be numbered from 0 without gaps.
+   */
   #orderedChanges(): KeyRecord[] {
     const changes = this.#changes;
     const first = Math.max(this.#compactRevision, FIRST_REVISION) + 1;
     const revisions = this.#revision - first + 1;
     if (revisions > changes.length) throw this.#damaged(`${changes.length} changes for ${revisions} revisions`);
-    // Counting instead of comparing: where each revision's changes begin.
+    // Counting sort: compute the index at which each revision's changes start.
     const starts = new Uint32Array(revisions + 1);
     for (const { modRevision } of changes) starts[modRevision - first + 1] = (starts[modRevision - first + 1] ?? 0) + 1;
     for (let i = 1; i <= revisions; i++) starts[i] = (starts[i] ?? 0) + (starts[i - 1] ?? 0);

@@ -23,7 +23,7 @@ const context: fc.Arbitrary<MemberContext> = fc.oneof(
   id.map((one): MemberContext => ({ op: "promote", id: one })),
 );
 
-test("a membership's context comes back as it was written", () => {
+test("a member context round-trips through encoding and decoding", () => {
   fc.assert(
     fc.property(context, (one) => {
       assert.deepEqual(decodeMemberContext(encodeMemberContext(one)), one);
@@ -31,7 +31,7 @@ test("a membership's context comes back as it was written", () => {
   );
 });
 
-test("a context of another version is refused with a word on what to do", () => {
+test("an undecodable member context is rejected with an error that gives the remedy", () => {
   assert.throws(() => decodeMemberContext(new Uint8Array(0)), { code: "MALFORMED_MEMBERSHIP" });
   assert.throws(() => decodeMemberContext(Uint8Array.of(0x08, 9)), /operation 9 .* run the version that wrote it/);
   assert.throws(() => decodeMemberContext(Uint8Array.of(0x08, 2)), { code: "MALFORMED_MEMBERSHIP" });
@@ -41,7 +41,7 @@ function named(number: bigint, name = "", isLearner = false): Member {
   return { id: number, name, peerUrls: [`http://peer-${number}`], clientUrls: [], isLearner };
 }
 
-test("members come, publish themselves, are promoted and go; who went is remembered, also by a snapshot", () => {
+test("members can be added, updated, promoted and removed; a snapshot preserves the members and the removed IDs", () => {
   const { keyspace } = new Driver();
   const apply = (one: MemberContext): void => keyspace.applyMembership(encodeMemberContext(one));
   apply({ op: "genesis", members: [named(3n), named(1n)] });

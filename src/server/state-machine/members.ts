@@ -1,8 +1,9 @@
 /**
- * Who belongs to the cluster, under which name and addresses. The engine decides with ids alone; this is what people
- * and connections need, kept by the log so that all members agree.
+ * The replicated list of cluster members, with their names and URLs. The consensus engine uses only IDs; operators and
+ * connections need the rest.
  *
- * Ids of removed members are remembered: one that comes back has a disk that others no longer count on.
+ * The IDs of removed members are retained, so that a removed member that restarts with its old data directory can be
+ * recognized.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { Reader } from "../../shared/wire/reader.ts";
@@ -19,24 +20,24 @@ export interface Member {
   readonly isLearner: boolean;
 }
 
-/** What a membership entry carries beside the engine's part. */
+/** The application data of a membership entry, stored alongside the consensus engine's own data. */
 export type MemberContext =
   | { readonly op: "genesis"; readonly members: readonly Member[] }
   | { readonly op: "add"; readonly member: Member }
   | { readonly op: "remove"; readonly id: bigint }
   | { readonly op: "promote"; readonly id: bigint };
 
-/** What everybody may ask. */
+/** A read-only view of the members. */
 export interface MemberRegistry {
-  /** Distinguishes clusters that were bootstrapped with the same flags; 0n: unknown. */
+  /** Distinguishes clusters that were bootstrapped with the same flags; 0n if unknown. */
   readonly bootstrapId: bigint;
   /** The command format that a member needs to apply this cluster's log. */
   readonly requiredFormat: number;
-  /** Sorted by id. */
+  /** Returns the members, sorted by ID. */
   list(): Member[];
   get(id: bigint): Member | null;
   wasRemoved(id: bigint): boolean;
-  /** Sorted. */
+  /** Returns the IDs of removed members, sorted. */
   removed(): bigint[];
 }
 
@@ -63,8 +64,8 @@ export class Members implements MemberRegistry {
   }
 
   /**
-   * Takes over what a committed membership entry says. The engine has taken its part already, so this has no way to
-   * refuse: what does not fit (a second addition, an unknown id) changes as little as possible.
+   * Applies a committed membership entry. The engine has already accepted the change, so it cannot be rejected here. A
+   * duplicate addition overwrites the member, and promoting an unknown ID does nothing.
    */
   apply(context: MemberContext): void {
     switch (context.op) {
@@ -94,12 +95,12 @@ export class Members implements MemberRegistry {
     if (this.bootstrapId === 0n && (isFirst || isLate)) this.bootstrapId = id;
   }
 
-  /** What a member publishes of itself when it has started. Returns false if it is unknown. */
+  /** Stores the name and client URLs that a member publishes at startup. Returns false if the member is unknown. */
   setAttributes(id: bigint, name: string, clientUrls: readonly string[]): boolean {
     return this.#update(id, { name, clientUrls });
   }
 
-  /** Where others reach it from now on. Returns false if it is unknown. */
+  /** Replaces a member's peer URLs. Returns false if the member is unknown. */
   setPeerUrls(id: bigint, peerUrls: readonly string[]): boolean {
     return this.#update(id, { peerUrls });
   }
@@ -143,7 +144,10 @@ export function encodeMemberContext(context: MemberContext): Uint8Array {
   return w.finish();
 }
 
-/** @throws QuorateError if this version cannot read it: then the member must not go on, it would part from the others */
+/**
+ * @throws QuorateError if this version cannot decode the entry. The member must then stop, or it would diverge from the
+ * others.
+ */
 export function decodeMemberContext(bytes: Uint8Array): MemberContext {
   const r = new Reader(bytes, "request");
   let op = 0;
@@ -179,7 +183,7 @@ export function decodeMemberContext(bytes: Uint8Array): MemberContext {
 
 // Member { 1 id, 2 name, 3 peer URL (repeated), 4 client URL (repeated), 5 learner }, as field 2 of its container.
 
-/** Writes a member as field 2 of whatever is being written. */
+/** Writes a member as field 2 of the enclosing message. */
 export function writeMember(w: Writer, member: Member): void {
   const start = w.written;
   w.varint(member.isLearner ? 1 : 0);
@@ -200,7 +204,7 @@ export function writeMember(w: Writer, member: Member): void {
   w.tag(0x12);
 }
 
-/** Reads a member's content up to `end`. */
+/** Reads a member's fields up to offset `end`. */
 export function readMember(r: Reader, end: number): Member {
   let id = 0n;
   let name = "";

@@ -10,7 +10,7 @@ function sweepAll(keyspace: Keyspace): void {
   while (keyspace.sweep(1));
 }
 
-test("compaction: what is compacted or in the future is refused, what remains is exact before any sweeping", () => {
+test("compaction rejects compacted and future revisions; reads and sizes are correct before any sweep", () => {
   const driver = new Driver();
   for (let i = 0; i < 4; i++) driver.put("k", `v${i}`);
   assert.equal(
@@ -34,7 +34,7 @@ test("compaction: what is compacted or in the future is refused, what remains is
   assert.equal(driver.get("k", 5)?.version, 4);
 });
 
-test("live and history bytes follow what can be read, however far sweeping has come", () => {
+test("liveBytes and historyBytes count the readable data, regardless of sweep progress", () => {
   const driver = new Driver();
   const bytes = (): number[] => [driver.keyspace.liveBytes, driver.keyspace.historyBytes];
   driver.put("k", "1234");
@@ -57,7 +57,7 @@ test("live and history bytes follow what can be read, however far sweeping has c
   assert.deepEqual([restored.keyspace.liveBytes, restored.keyspace.historyBytes], bytes());
 });
 
-test("a watch may begin at the compacted revision: its changes are told, without what was before them", () => {
+test("a watch can start at the compacted revision and receives its changes without previous values", () => {
   const driver = new Driver();
   driver.put("a", "1");
   driver.put("b", "1");
@@ -72,11 +72,11 @@ test("a watch may begin at the compacted revision: its changes are told, without
   assert.throws(() => driver.changesFrom(3), /changes from 3 on are compacted: 4/);
 });
 
-test("the compaction target is the smallest revision that halves a history over its budget", () => {
+test("the compaction target is the smallest revision that shrinks an oversized history to half of its budget", () => {
   const driver = new Driver();
   for (let i = 0; i < 11; i++) driver.put("k", "x".repeat(99 + (i === 3 ? 1000 : 0)));
   const { keyspace } = driver;
-  // Each but the last of the eleven is history.
+  // The first ten of the eleven versions count as history.
   assert.equal(keyspace.historyBytes, 10 * size(100) + 1000);
   assert.equal(keyspace.compactionTarget(keyspace.historyBytes), null);
   const budget = keyspace.historyBytes - 1;
@@ -88,7 +88,7 @@ test("the compaction target is the smallest revision that halves a history over 
   assert.equal(keyspace.compactionTarget(0), keyspace.revision);
 });
 
-test("sweeping goes on with the writes also if nobody asks for it, and frees chain and tombstones", () => {
+test("writes advance the sweep to completion without explicit calls to sweep()", () => {
   const driver = new Driver();
   for (let i = 0; i < 100; i++) driver.put(`k${i % 10}`, "v");
   driver.delete("k", { rangeEnd: "l" });
@@ -97,7 +97,7 @@ test("sweeping goes on with the writes also if nobody asks for it, and frees cha
   assert.equal(driver.keyspace.sweep(1), false);
 });
 
-test("an image keeps what it shows from being swept, and lets go when it was read", () => {
+test("an image protects its versions from the sweep until it has been read to the end", () => {
   const driver = new Driver();
   for (let i = 0; i < 10; i++) driver.put("k", `v${i}`);
   driver.delete("k");
@@ -110,7 +110,7 @@ test("an image keeps what it shows from being swept, and lets go when it was rea
   assert.deepEqual(restored.changesFrom(2).length, 11);
   assert.equal(restored.get("k", 9)?.value, "v7");
   assert.deepEqual(hashOf(restored.keyspace.freeze()), hash);
-  // Read to its end, and nothing was swept since: it can be read again.
+  // The pin has been released, but nothing has been swept since, so the image can be read again.
   assert.deepEqual(hashOf(image), hash);
   sweepAll(driver.keyspace);
   assert.equal(
@@ -123,7 +123,7 @@ test("an image keeps what it shows from being swept, and lets go when it was rea
   );
 });
 
-test("two readings of one image do not take it from each other; an abandoned one lets go too", () => {
+test("an image stays pinned while a second reader is active; release() unpins a partly read image", () => {
   const driver = new Driver();
   for (let i = 0; i < 10; i++) driver.put("k", `v${i}`);
   const image = driver.keyspace.freeze();
@@ -145,7 +145,7 @@ test("two readings of one image do not take it from each other; an abandoned one
   );
 });
 
-test("asking an image for a hash that it cannot give lets go of it", () => {
+test("requesting the hash of a future revision releases the image", () => {
   const driver = new Driver();
   for (let i = 0; i < 5; i++) driver.put("k");
   const image = driver.keyspace.freeze();
@@ -161,7 +161,7 @@ test("asking an image for a hash that it cannot give lets go of it", () => {
   );
 });
 
-test("an image that would keep too much history in memory is given up", () => {
+test("an image that pins more than maxPinnedBytes of history is invalidated", () => {
   const driver = new Driver(new Keyspace({ maxPinnedBytes: 3 * size(2) }));
   for (let i = 0; i < 3; i++) driver.put("k", "v");
   driver.compact(driver.keyspace.revision);
@@ -175,7 +175,7 @@ test("an image that would keep too much history in memory is given up", () => {
   assert.throws(() => chunks.next(), { code: "IMAGE_OVERTAKEN", retryable: true });
 });
 
-test("reads of a transaction see old revisions through chains of any length", () => {
+test("ranges and transactions read old revisions through a long version chain", () => {
   const driver = new Driver();
   for (let i = 0; i < 5000; i++) driver.put("k", `${i}`);
   for (const revision of [2, 1234, 5001]) assert.equal(driver.get("k", revision)?.value, `${revision - 2}`);

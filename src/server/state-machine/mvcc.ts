@@ -1,20 +1,20 @@
 /**
- * Versions of keys: what was when (multi-version concurrency control, as in etcd's `mvcc` package).
+ * Multi-version concurrency control (MVCC), as in etcd's `mvcc` package.
  *
- * A write transaction makes changes, all with the next revision, in order of `sub`; `end` makes them the past. Reads
- * within it see them at once. Three structures share the records (drawing in `record.ts`):
+ * All changes of a write transaction get the next revision and are ordered by `sub`; `end` commits them. Reads within
+ * the transaction see its changes immediately. Three structures share the records (see the diagram in `record.ts`):
  *
- *   tree     the newest record of each key, tombstones among them
- *   chains   from each record to the one before
- *   history  all changes in order
+ *     tree     the newest record of each key, including tombstones
+ *     chains   a link from each record to the key's previous version
+ *     history  all changes in revision order
  *
- * Compaction has two halves. `compact` is exact and immediate: reads below the revision are refused, and what nobody
- * can read any more is out of `historyBytes`. `sweep` frees the memory behind it, a few records at a time, and can
- * never be noticed: going up the history it cuts the chain below each change that is compacted. Whatever a chain holds
- * below a change at or before the compacted revision is invisible, so nothing has to be searched for.
+ * Compaction has two phases. `compact` takes effect immediately: reads below the revision are rejected, and unreadable
+ * versions stop counting towards `historyBytes`. `sweep` then frees their memory incrementally, with no visible effect.
+ * It walks the history in order and truncates the version chain after each compacted change. All versions older than
+ * such a change are unreadable, so no search is needed.
  *
- * A frozen image reads the chains too, as of its own, older compacted revision. It holds a pin, which keeps the sweep
- * from going further; a forgotten pin is taken away when too much would be kept for it.
+ * A frozen image also reads the chains, back to the compacted revision at the time of the freeze. It holds a pin that
+ * stops the sweep at that revision. A pin that retains more than `maxPinnedBytes` is released by force.
  */
 import { InvariantViolation } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -24,7 +24,7 @@ import { type KeyRecord, makeRecord, makeTombstone, recordBytes, setOlder } from
 import { Tree } from "./tree.ts";
 import type { Visitor } from "./tree-walk.ts";
 
-/** A new store's revision, as in etcd: the first write makes 2. */
+/** The revision of a new store. As in etcd, the first write creates revision 2. */
 export const FIRST_REVISION = 1;
 
 /** The highest target of a revision bump. It leaves 10^15 revisions below 2^53. */
@@ -33,16 +33,18 @@ export const MAX_BUMPED_REVISION = 8e15;
 /** The compacted revision of a store that was never compacted. */
 const NEVER_COMPACTED = -1;
 
-/** Records swept along with each write that follows a compaction, so that sweeping ends also if nobody asks for it. */
+/**
+ * Records swept by each write after a compaction, so that sweeping completes even without explicit calls to `sweep`.
+ */
 const SWEPT_PER_WRITE = 4;
 
-/** Keeps versions that were visible at `floor` from being swept while `held`. */
+/** While `held` is true, prevents the versions visible at revision `floor` or later from being swept. */
 export interface Pin {
   readonly floor: number;
   held: boolean;
 }
 
-/** What a store is made from when it does not begin empty. */
+/** The initial state of a store that is loaded from a snapshot. */
 export interface MvccInitialState {
   readonly tree: Tree;
   readonly revision: number;
@@ -60,15 +62,15 @@ export class Mvcc {
   #revision: number;
   #compactRevision: number;
   #liveBytes: number;
-  /** `history.superseded` as of the compacted revision. */
+  /** The value of `history.superseded` at the compacted revision. */
   #freed = 0;
-  /** Index in the history of the next change to sweep, and the revision of the last one swept. */
+  /** The history index of the next change to sweep, and the revision of the last change swept. */
   #swept = 0;
   #sweptRevision: number;
-  /** Changes of the write transaction under way. */
+  /** The number of changes in the current write transaction. */
   #pendingChanges = 0;
 
-  /** @param maxPinnedBytes how much superseded history an image may keep in memory before it is given up */
+  /** @param maxPinnedBytes bytes of compacted history that a pin may retain before it is released by force */
   constructor(maxPinnedBytes: number, initial?: MvccInitialState) {
     this.#maxPinnedBytes = maxPinnedBytes;
     this.#tree = initial?.tree ?? new Tree();
@@ -77,22 +79,22 @@ export class Mvcc {
     this.#sweptRevision = this.#compactRevision;
     this.#liveBytes = initial?.liveBytes ?? 0;
     for (const record of initial?.changes ?? []) {
-      // What the changes of the compacted revision itself superseded is not part of the store any more.
+      // Versions superseded at the compacted revision itself are not in the store, so they count as 0 bytes.
       this.#history.push(record, record.modRevision > this.#compactRevision ? supersededBytes(record) : 0);
     }
   }
 
-  /** The newest finished revision. */
+  /** The newest committed revision. */
   get revision(): number {
     return this.#revision;
   }
 
-  /** The revision that reads see: within a transaction that has changed something, its own. */
+  /** The revision that reads see. In a transaction that has made a change, this is the transaction's new revision. */
   get readRevision(): number {
     return this.#pendingChanges > 0 ? this.#revision + 1 : this.#revision;
   }
 
-  /** The oldest revision that can be read; `NEVER_COMPACTED` at first. */
+  /** The oldest readable revision, or `NEVER_COMPACTED`. */
   get compactRevision(): number {
     return this.#compactRevision;
   }
@@ -101,7 +103,7 @@ export class Mvcc {
     return this.#tree.live;
   }
 
-  /** Bytes of the newest versions of living keys. */
+  /** Bytes of the newest versions of live keys. */
   get liveBytes(): number {
     return this.#liveBytes;
   }
@@ -113,19 +115,21 @@ export class Mvcc {
 
   // Reading
 
-  /** The newest version of a living key. */
+  /** Returns the newest version of a key, or null if the key does not exist. */
   get(key: ByteString): KeyRecord | null {
     const head = this.#tree.get(key);
     return head === undefined || head.deleted ? null : head;
   }
 
-  /** The version of a key at a revision, which must not be compacted; null if there was none. */
+  /** Returns a key's version at `revision`, which must not be compacted, or null if the key did not exist then. */
   getAt(key: ByteString, revision: number): KeyRecord | null {
     const head = this.#tree.get(key);
     return head === undefined ? null : versionAt(head, revision);
   }
 
-  /** Visits living keys with `from` <= key < `to` (null: no end) in order, until the visitor returns false. */
+  /**
+   * Visits live keys in [`from`, `to`) in ascending order until the visitor returns false. A null `to` is unbounded.
+   */
   visit(from: ByteString, to: ByteString | null, visitor: Visitor): void {
     this.#tree.visit(from, to, true, visitor);
   }
@@ -134,7 +138,7 @@ export class Mvcc {
     this.#tree.visitDescending(from, to, true, visitor);
   }
 
-  /** As `visit`, of what was at a revision. Takes time for all keys in between, living or not. */
+  /** Like `visit`, but at the given revision. The cost includes every key in the range, even deleted ones. */
   visitAt(from: ByteString, to: ByteString | null, revision: number, visitor: Visitor): void {
     this.#tree.visit(from, to, false, (head) => {
       const record = versionAt(head, revision);
@@ -149,14 +153,14 @@ export class Mvcc {
     });
   }
 
-  /** Living keys with `from` <= key < `to`. O(log n). */
+  /** Counts the live keys in [`from`, `to`) in O(log n). */
   count(from: ByteString, to: ByteString | null): number {
     return this.#tree.count(from, to);
   }
 
   /**
-   * Keys with `from` <= key < `to` at a revision. Takes time for the changes since then, or for all keys in between if
-   * they are fewer: who reads a large range in pages of one revision asks this with each.
+   * Counts the keys in [`from`, `to`) at a revision. Scans either the changes since that revision or the keys in the
+   * range, whichever are fewer, because a client that pages through a large range triggers this for every page.
    */
   countAt(from: ByteString, to: ByteString | null, revision: number): number {
     let count = this.#tree.count(from, to);
@@ -175,7 +179,7 @@ export class Mvcc {
     return count;
   }
 
-  /** Visits changes from a revision on. */
+  /** Visits the changes from revision `from` onwards, in order. */
   forEachChange(from: number, visit: Visitor): void {
     if (from < this.#compactRevision)
       throw new InvariantViolation(`changes from ${from} on are compacted: ${this.#compactRevision}`);
@@ -184,7 +188,8 @@ export class Mvcc {
 
   /** See `HistorySource.previous`. */
   previous(record: KeyRecord): KeyRecord | null {
-    // The version before is that of revision mod - 1, which must be readable. A transaction can put and delete one key.
+    // The previous version is the one at `modRevision - 1`, which must be readable. Skip versions of the same revision,
+    // because a transaction can put and then delete a key.
     if (record.version === 1 || record.modRevision <= this.#compactRevision) return null;
     let older = record.older;
     while (older !== null && older.modRevision === record.modRevision) older = older.older;
@@ -200,7 +205,7 @@ export class Mvcc {
     const isLive = older !== null && !older.deleted;
     const revision = this.#revision + 1;
     const record = makeRecord(
-      // All versions share one string.
+      // All versions of a key share one key string.
       head?.key ?? key,
       isLive ? older.createRevision : revision,
       revision,
@@ -215,7 +220,7 @@ export class Mvcc {
     this.#recordChange(record);
   }
 
-  /** Deletes a key; `head` is its newest version, living. */
+  /** Deletes a key. `head` must be its newest version and not a tombstone. */
   delete(head: KeyRecord): void {
     const tombstone = makeTombstone(head.key, this.#revision + 1, this.#pendingChanges++, head);
     this.#tree.set(tombstone);
@@ -227,7 +232,9 @@ export class Mvcc {
     this.#liveBytes += liveBytesChange(record);
   }
 
-  /** Ends the write transaction. Returns the revision now: a new one if something was changed. */
+  /**
+   * Commits the write transaction. Returns the store's revision, which advances only if the transaction made a change.
+   */
   end(): number {
     if (this.#pendingChanges > 0) {
       this.#revision++;
@@ -242,8 +249,8 @@ export class Mvcc {
   // Compaction
 
   /**
-   * Makes everything before a revision unreadable.
-   * @throws QuorateError if it is compacted already, or lies in the future
+   * Makes all revisions before `revision` unreadable.
+   * @throws QuorateError if the revision is already compacted or is in the future
    */
   compact(revision: number): void {
     if (revision <= this.#compactRevision) throw etcdErrors.compacted();
@@ -267,14 +274,17 @@ export class Mvcc {
     this.compact(revision);
   }
 
-  /** The smallest revision to compact to that halves a `historyBytes` which is over budget; null if it is not over. */
+  /**
+   * Returns the smallest compaction revision that shrinks `historyBytes` to half of the budget, or null if it is within
+   * the budget.
+   */
   compactionTarget(budgetBytes: number): number | null {
     if (this.historyBytes <= budgetBytes) return null;
     const target = this.#history.revisionSuperseding(this.#history.superseded - budgetBytes / 2);
     return Math.min(target, this.#revision);
   }
 
-  /** Frees memory of at most this many compacted changes. Returns whether it could go on. */
+  /** Frees the memory of up to `maxRecords` compacted changes. Returns true if more can be freed now. */
   sweep(maxRecords: number): boolean {
     let floor = this.#compactRevision;
     for (const pin of this.#pins) floor = Math.min(floor, pin.floor);
@@ -297,7 +307,7 @@ export class Mvcc {
     return more;
   }
 
-  /** Keeps what is visible now from being swept, until `release`. */
+  /** Prevents the currently readable versions from being swept until the pin is released. */
   pin(): Pin {
     const pin = { floor: this.#compactRevision, held: true };
     this.#pins.add(pin);
@@ -320,7 +330,7 @@ export class Mvcc {
     for (const pin of this.#pins) this.release(pin);
   }
 
-  /** Holds a released pin once more. Returns false if what it stood for has been swept. */
+  /** Reacquires a released pin. Returns false if the versions that it protected may have been swept. */
   reacquire(pin: Pin): boolean {
     if (this.#sweptRevision > pin.floor) return false;
     pin.held = true;
@@ -335,7 +345,7 @@ export class Mvcc {
     return this.#tree.clone();
   }
 
-  /** The changes of exactly one revision. */
+  /** Returns the changes made at exactly this revision. */
   changesOf(revision: number): KeyRecord[] {
     const changes: KeyRecord[] = [];
     this.#history.forEach(this.#history.indexOf(revision), (record) => {
@@ -354,7 +364,7 @@ function versionAt(head: KeyRecord, revision: number): KeyRecord | null {
   return record === null || record.deleted ? null : record;
 }
 
-/** Bytes that nobody can read any more once a change is at or before the compacted revision. */
+/** Returns the bytes that become unreadable once the store is compacted to this change's revision or later. */
 function supersededBytes(change: KeyRecord): number {
   const { older } = change;
   return (older === null || older.deleted ? 0 : recordBytes(older)) + (change.deleted ? recordBytes(change) : 0);

@@ -6,7 +6,7 @@ export class OperationCounts {
   puts = 0;
   putBytes = 0;
   deletes = 0;
-  /** As in etcd, only transactions with more than one comparison or operation. */
+  /** As in etcd, counts only transactions with more than one comparison or operation. */
   txns = 0;
 
   put({ key, value }: PutRequest): void {

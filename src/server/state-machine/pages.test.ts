@@ -20,7 +20,7 @@ function whole(pages: readonly RangeResult[]): unknown {
   return { kvs: pages.flatMap(({ kvs }) => kvs.map(plain)), more: last?.more, count: last?.count };
 }
 
-test("pages together are the range at the revision they began with, whatever is written in between", () => {
+test("the concatenated pages equal the range at the starting revision, despite writes between pages", () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 20_000 }),
@@ -50,7 +50,7 @@ test("pages together are the range at the revision they began with, whatever is 
   );
 });
 
-test("a page, encoded, keeps to its size and makes good use of it", () => {
+test("encoded pages stay within maxBytes and are close to full", () => {
   const driver = new Driver();
   for (let i = 0; i < 50; i++) driver.put(`k${i}`, "v".repeat(1000));
   const sizes = [...driver.keyspace.pages(ALL, 10_000)].map((page) => encodeRangeResponse(NO_HEADER, page).length);
@@ -58,7 +58,7 @@ test("a page, encoded, keeps to its size and makes good use of it", () => {
   assert.ok(sizes.length <= 6, sizes.join(", "));
 });
 
-test("a single key, a count and an empty range are one page", () => {
+test("a single key, a count-only request and an empty range each produce one page", () => {
   const driver = filled();
   for (const request of [
     { ...ALL, key: "k001", rangeEnd: "" },
@@ -70,7 +70,7 @@ test("a single key, a count and an empty range are one page", () => {
   }
 });
 
-test("what a stream cannot do is refused at once; a compaction ends one that is behind it", () => {
+test("unsupported requests are rejected immediately; compacting past a stream's revision fails the stream", () => {
   const driver = filled();
   const open = (request: Partial<RangeRequest>): unknown => driver.keyspace.pages({ ...ALL, ...request }, 100);
   assert.equal(

@@ -1,6 +1,6 @@
 /**
- * A range in pages, for answers that are sent as a stream: all pages show one revision, none holds more than it must,
- * and the keyspace goes on in between. Only the last page knows `count` and `more`, as in etcd.
+ * Splits a range into pages for a streamed response. All pages are read at the same revision, each is limited in size,
+ * and commands may be applied between pages. As in etcd, only the last page carries `count` and `more`.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -16,13 +16,13 @@ import type { Mvcc } from "./mvcc.ts";
 import { executeRange, hasFilters, readableRevision, upperBound } from "./range.ts";
 import type { KeyRecord } from "./record.ts";
 
-/** What a key-value pair costs in a message beside key and value, at most (bytes). */
+/** Upper bound on the encoded size of a key-value pair, excluding the key and value. */
 const MAX_KV_OVERHEAD_BYTES = 64;
 
 /**
- * @param maxBytes of key-value pairs in one page; a single pair may exceed it
- * @throws QuorateError if the revision is compacted (also from `next`, if it becomes so) or lies in the future, or if
- * `checkPageable` refuses the request
+ * @param maxBytes size limit of the key-value pairs in one page; a single pair may exceed it
+ * @throws QuorateError if the revision is compacted or in the future, or if `checkPageable` rejects the request. `next`
+ * also throws if the revision is compacted later.
  */
 export function rangePages(
   mvcc: Mvcc,
@@ -35,7 +35,11 @@ export function rangePages(
   return readPages(mvcc, { ...request, revision }, maxBytes);
 }
 
-/** etcd's rule and texts. A sort target without an order is accepted, and sorts ascending. @throws QuorateError */
+/**
+ * Rejects requests that cannot be streamed, with etcd's rules and messages. A sort target without an order is accepted,
+ * and sorts ascending.
+ * @throws QuorateError UNIMPLEMENTED
+ */
 export function checkPageable(request: RangeRequest): void {
   const { sortOrder, sortTarget } = request;
   const unsupported = (feature: string): QuorateError =>

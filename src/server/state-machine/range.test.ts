@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { RangeRequest } from "../../shared/wire/kv.ts";
 import { codeOf, Driver } from "./testing/driver.ts";
 
-/** Revisions 2 to 6; versions a:1 b:2 c:1 d:1. */
+/** Creates a store with revisions 2 to 6. The key versions are a:1, b:2, c:1 and d:1. */
 function filled(): Driver {
   const driver = new Driver();
   driver.put("a", "3");
@@ -14,7 +14,7 @@ function filled(): Driver {
   return driver;
 }
 
-test("an empty store has revision 1, its first write makes 2, and nothing is compacted", () => {
+test("an empty store is at revision 1 and uncompacted; the first write creates revision 2", () => {
   const driver = new Driver();
   assert.deepEqual([driver.keyspace.revision, driver.keyspace.compactRevision], [1, -1]);
   driver.put("a");
@@ -22,7 +22,7 @@ test("an empty store has revision 1, its first write makes 2, and nothing is com
   assert.deepEqual(driver.range({}).count, 1);
 });
 
-test("range ends: one key, half-open, everything from a key on, and empty ranges", () => {
+test("rangeEnd selects a single key, a half-open range, an unbounded range or an empty range", () => {
   const driver = filled();
   const table: [Partial<RangeRequest>, string[]][] = [
     [{ key: "b", rangeEnd: "" }, ["b"]],
@@ -47,7 +47,7 @@ test("range ends: one key, half-open, everything from a key on, and empty ranges
   }
 });
 
-test("count is of the whole range, past the limit and before the filters; more is after them", () => {
+test("count ignores the limit and the filters; more reflects the filtered result", () => {
   const driver = filled();
   const table: [Partial<RangeRequest>, string[], boolean, number][] = [
     [{ limit: 2 }, ["a", "b"], true, 4],
@@ -71,7 +71,7 @@ test("count is of the whole range, past the limit and before the filters; more i
   }
 });
 
-test("sorting by each target and order; a target without order ascends, but sorts only limit + 1 keys", () => {
+test("sorts by each target and order; a target without an order sorts only limit + 1 keys, ascending", () => {
   const driver = filled();
   const table: [Partial<RangeRequest>, string[]][] = [
     [{ sortOrder: 0, sortTarget: 0 }, ["a", "b", "c", "d"]],
@@ -95,7 +95,7 @@ test("sorting by each target and order; a target without order ascends, but sort
   assert.deepEqual(driver.range({ sortOrder: 2, limit: 1 }).count, 4);
 });
 
-test("revisions: 0 and below is now, the compacted one is still readable, below it and the future are not", () => {
+test("revision 0 or less reads the current state; the compacted revision is readable, older and future ones are not", () => {
   const driver = filled();
   assert.deepEqual(driver.get("b", 0)?.value, "4");
   assert.deepEqual(driver.get("b", -7)?.value, "4");
@@ -117,7 +117,7 @@ test("revisions: 0 and below is now, the compacted one is still readable, below 
   );
 });
 
-test("pages of an old revision have its keys and its count, however much has changed since", () => {
+test("a limited range at an old revision returns that revision's keys and count, regardless of later changes", () => {
   const driver = new Driver();
   const names = Array.from({ length: 50 }, (_, n) => `k${String(n).padStart(2, "0")}`);
   for (const name of names) driver.put(name);
@@ -130,7 +130,7 @@ test("pages of an old revision have its keys and its count, however much has cha
     }
     assert.equal(driver.range({ key: "k1", rangeEnd: "k3", revision, countOnly: true }).count, 20);
   };
-  // Less than there are keys, then more.
+  // Cover both paths of `countAt`: first with fewer changes than keys, then with more.
   driver.delete("k10", { rangeEnd: "k12" });
   driver.put("k10");
   driver.put("k10");
@@ -146,7 +146,7 @@ test("pages of an old revision have its keys and its count, however much has cha
   check();
 });
 
-test("keys only keeps what is beside the value; the codec leaves the value out", () => {
+test("keysOnly is flagged in the result for the codec, and sorting by value still works", () => {
   const driver = filled();
   assert.equal(driver.range({ keysOnly: true }).keysOnly, true);
   assert.deepEqual(driver.keys({ keysOnly: true, sortTarget: 4, sortOrder: 1 }), ["d", "c", "a", "b"]);

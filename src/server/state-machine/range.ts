@@ -1,10 +1,10 @@
 /**
- * Range requests, with etcd's exact meaning (`server/etcdserver/txn/range.go` of 3.7):
+ * Executes range requests with etcd's exact semantics (`server/etcdserver/txn/range.go` in 3.7):
  *
- * - `count` is the number of keys in the range, whatever limit and revision filters leave of them;
- * - `more` says that the limit cut something off, after the filters;
- * - the limit cuts the sorted result; only when the order is NONE it is applied, plus one, before sorting (so a target
- *   without an order sorts the first limit + 1 keys, ascending).
+ * - `count` is the number of keys in the range, ignoring the limit and the revision filters.
+ * - `more` is true if the limit truncated the filtered result.
+ * - The limit applies after sorting. The exception is order NONE without filters, which reads limit + 1 keys first. A
+ *   sort target without an order therefore sorts only those keys, ascending.
  */
 
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -19,15 +19,18 @@ import {
 import type { Mvcc } from "./mvcc.ts";
 import type { KeyRecord } from "./record.ts";
 
-/** As a range's end: there is none. */
+/** The `rangeEnd` that denotes an unbounded range. */
 const NO_END = "\0";
 
-/** Where a range ends: before this key, or null: nowhere. `rangeEnd` must not be "". */
+/** Returns the exclusive upper bound of a range, or null if it is unbounded. `rangeEnd` must not be "". */
 export function upperBound(rangeEnd: ByteString): ByteString | null {
   return rangeEnd === NO_END ? null : rangeEnd;
 }
 
-/** Which revision a read is of. @throws QuorateError if it is compacted or lies in the future */
+/**
+ * Resolves the revision of a read; 0 or less means the current revision.
+ * @throws QuorateError if the revision is compacted or in the future
+ */
 export function readableRevision(mvcc: Mvcc, revision: number): number {
   const current = mvcc.readRevision;
   if (revision > current) throw etcdErrors.futureRevision();
@@ -36,7 +39,10 @@ export function readableRevision(mvcc: Mvcc, revision: number): number {
   return resolved;
 }
 
-/** Answers a range request. @throws QuorateError if its revision is compacted or lies in the future */
+/**
+ * Executes a range request.
+ * @throws QuorateError if its revision is compacted or in the future
+ */
 export function executeRange(mvcc: Mvcc, request: RangeRequest): RangeResult {
   const revision = readableRevision(mvcc, request.revision);
   const { keysOnly } = request;
@@ -61,8 +67,8 @@ export function executeRange(mvcc: Mvcc, request: RangeRequest): RangeResult {
 }
 
 /**
- * How many keys the answer to a range may have, counted up to `most`, before the filters.
- * @param added keys that may be put before the range is read
+ * Returns an upper bound, capped at `max`, on the number of keys that a range returns. Ignores the revision filters.
+ * @param added the number of keys that may be put before the range is read
  */
 export function maxKeysReturned(mvcc: Mvcc, request: RangeRequest, added: number, max: number): number {
   const { key, rangeEnd, limit, revision } = request;
@@ -76,13 +82,13 @@ export function maxKeysReturned(mvcc: Mvcc, request: RangeRequest, added: number
   return count;
 }
 
-/** Keys in the range at a readable revision. */
+/** Counts the keys in the range at a readable revision. */
 function countKeys(mvcc: Mvcc, request: RangeRequest, revision: number): number {
   const to = upperBound(request.rangeEnd);
   return revision === mvcc.readRevision ? mvcc.count(request.key, to) : mvcc.countAt(request.key, to, revision);
 }
 
-/** The first `cap` (0: all) key-value pairs of a range and the number of all. */
+/** Returns the first `cap` records of a range (all of them if `cap` is 0) and the total number of keys in the range. */
 function collect(
   mvcc: Mvcc,
   request: RangeRequest,
@@ -104,7 +110,6 @@ function collect(
   return { kvs, count: cap > 0 && kvs.length === cap ? countKeys(mvcc, request, revision) : kvs.length };
 }
 
-/** Whether the limit may be applied before sorting. */
 function canLimitBeforeSort({ sortOrder, sortTarget }: RangeRequest): boolean {
   return sortOrder === SortOrder.none || (sortOrder === SortOrder.ascend && sortTarget === SortTarget.key);
 }
@@ -129,7 +134,7 @@ function passesFilters(kv: KeyValue, request: RangeRequest): boolean {
   );
 }
 
-/** Sorts by something else than the key; equal ones stay in order of key, or in the reverse of it. */
+/** Sorts by a target other than the key. The sort is stable, so ties stay in key order. */
 function sortByTarget(kvs: KeyRecord[], target: number, descending: boolean): void {
   const compare = comparatorFor(target);
   if (compare === null) return;

@@ -1,29 +1,32 @@
 /**
- * One version of one key: what the tree, the history and the watchers all share, so that a read allocates nothing.
+ * A record is one version of one key. The tree, the history and the watchers share records, so reads do not copy them.
  *
  *     tree: key ─▶ newest record ─older▶ record ─older▶ … ─▶ null
  *                       ▲                  ▲
- *     history: … [rev 7] ┘     [rev 4] ────┘      (in order of revision and place in it)
+ *     history: … [rev 7] ┘     [rev 4] ────┘      (ordered by revision, then by `sub`)
  *
- * What a client can see of a record never changes: snapshots, reads and watchers share it. Only `older` is ever cut,
- * by the sweeping of versions that nobody can read any more (`mvcc.ts`).
+ * The client-visible fields are immutable, because snapshots, reads and watchers share them. Only `older` changes, when
+ * the sweep unlinks unreadable versions (`mvcc.ts`).
  */
 import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
 
 export interface KeyRecord extends KeyValue {
-  /** Place among the changes of `modRevision`, from 0. */
+  /** The zero-based index of this change within `modRevision`. */
   readonly sub: number;
-  /** A tombstone: `createRevision`, `version` 0, no value, no lease. */
+  /** True for a tombstone, which has `createRevision` and `version` 0, no value and no lease. */
   readonly deleted: boolean;
-  /** The version before, or null: created here, or compacted away. */
+  /** The key's previous record, or null if there is none or it has been swept after a compaction. */
   readonly older: KeyRecord | null;
 }
 
-/** What was changed, in order; the hub replays watches from it. */
+/** The ordered history of changes, from which `WatchHub` replays events. */
 export interface HistorySource {
   /** The newest revision. */
   readonly revision: number;
-  /** Changes below it may be gone, those of this revision itself are still told (a watch may begin there); -1: none are. */
+  /**
+   * Changes below this revision may be gone; -1 if the store has never been compacted. Changes at this revision are
+   * still available, because a watch may start there.
+   */
   readonly compactRevision: number;
   /**
    * Calls `visit` for every change with revision >= `from`, in order, until it returns false or the end is reached.
@@ -31,21 +34,27 @@ export interface HistorySource {
    */
   forEachChange(from: number, visit: (record: KeyRecord) => boolean): void;
   /**
-   * The version of the record's key before its revision, or null if it was created by it, deleted before it, or if that
-   * version is compacted.
+   * Returns the key's version at the revision before this record's. Returns null if the record created the key, if the
+   * key did not exist then, or if that revision is compacted.
    */
   previous(record: KeyRecord): KeyValue | null;
 }
 
-/** What a record costs in memory and in the quota beside its key and value (bytes): measured, rounded. */
+/**
+ * Bytes charged to the quota for each record in addition to its key and value. This is the measured memory use,
+ * rounded.
+ */
 export const RECORD_OVERHEAD_BYTES = 128;
 
-/** What a record counts for in `liveBytes` and `historyBytes`. */
+/** Returns the size that a record contributes to `liveBytes` or `historyBytes`. */
 export function recordBytes(record: KeyValue): number {
   return record.key.length + record.value.length + RECORD_OVERHEAD_BYTES;
 }
 
-/** All records are made here or by `makeTombstone`, so that they have one shape and their use stays monomorphic. */
+/**
+ * Creates a record. All records are created here, so that they share one V8 shape and property access stays
+ * monomorphic.
+ */
 export function makeRecord(
   key: ByteString,
   createRevision: number,
@@ -64,7 +73,10 @@ export function makeTombstone(key: ByteString, modRevision: number, sub: number,
   return makeRecord(key, 0, modRevision, 0, "", 0n, sub, true, older);
 }
 
-/** Forgets (or, while loading, sets) what came before a record: the one change ever made to it. */
+/**
+ * Sets or clears the link to the previous version. This is the only mutation of a record; the loader and the sweep use
+ * it.
+ */
 export function setOlder(record: KeyRecord, older: KeyRecord | null): void {
   (record as { older: KeyRecord | null }).older = older;
 }

@@ -41,7 +41,7 @@ test("state from an older version accepts only a bootstrap ID that all members c
   assert.deepEqual([propose(keyspace, 2n, false), propose(keyspace, 3n, true)], [0n, 3n]);
 });
 
-test("a revision bump keeps keys, compacts history, survives snapshots and never goes back", () => {
+test("a revision bump keeps keys, compacts history, survives snapshots and never lowers the revision", () => {
   let keyspace = new Keyspace();
   const request = { key: "k", value: "v", lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   const put = clusterCommand({ type: "put", request });

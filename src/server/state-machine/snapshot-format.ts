@@ -1,22 +1,23 @@
 /**
- * What a snapshot of the keyspace looks like: a stream of blocks. `snapshot-writer.ts` writes it, `loader.ts` reads it.
+ * The snapshot format of the keyspace: a stream of blocks. `snapshot-writer.ts` writes it and `loader.ts` reads it.
  *
  *     snapshot  header block, state block, lease blocks, record blocks, floor blocks, end block
  *     block     u32 length (little endian) of the rest | u8 kind | content
  *
  *     header    "QKEY" | format version | revision | compacted revision + 1
- *     state     a protobuf message: members, ids of removed members, alarms
+ *     state     a protobuf message: members, removed member IDs, alarms, users and roles, bootstrap ID, command format
  *     leases    { id (as int64), TTL, remaining TTL } ...
  *     records   { flags, key unless OLDER, mod revision, sub if SUB, unless TOMBSTONE: mod - create revision, version,
  *                 lease if LEASE, value } ...
- *     floor     the same for the changes of the compacted revision, in order of `sub`; never OLDER
- *     end       number of leases | records | floor changes | living keys
+ *     floor     the changes of the compacted revision, encoded like records, in order of `sub`; never OLDER
+ *     end       number of leases | records | floor changes | live keys
  *
- * Numbers are varints, keys and values have their length before them. Records come in order of key, the versions of one
- * key from new to old, down to the one that is visible at the compacted revision. The floor is there because a watch
- * may begin at the compacted revision itself, while a tombstone of that revision is no version that can be read.
+ * Numbers are varints. Keys and values are length-prefixed. Records are sorted by key, and the versions of a key run
+ * from the newest down to the one that is visible at the compacted revision. Floor blocks are needed because a watch
+ * may start at the compacted revision itself, and the record blocks omit that revision's tombstones.
  *
- * There is no checksum: storage and transport have their own. But every count, order and reference is checked.
+ * There is no checksum, because storage and transport have their own. The loader validates every count, ordering and
+ * reference.
  */
 import { InvariantViolation } from "../../errors.ts";
 import { conversion } from "../../shared/wire/byte-string.ts";
@@ -35,13 +36,18 @@ export const TOMBSTONE = 2;
 export const LEASE = 4;
 export const SUB = 8;
 
-/** Bytes before a block's content. */
+/** Size of a block's length and kind fields. */
 const BLOCK_PREFIX_BYTES = 5;
 
-/** A block that claims to be longer is damaged. Bytes; a single record is bounded by the largest request. */
+/**
+ * A block that declares a greater length is damaged. The size of a single record is bounded by the request size limit.
+ */
 export const MAX_BLOCK_BYTES: number = 1 << 30;
 
-/** Bytes of a record beside its key and value, at most: flags, seven numbers of up to ten bytes, rounded up. */
+/**
+ * Upper bound on a record's encoded size excluding its key and value: the flags and seven varints of up to ten bytes,
+ * rounded up.
+ */
 const MAX_RECORD_OVERHEAD_BYTES = 80;
 
 const TWO_32 = 4294967296;
@@ -52,15 +58,16 @@ const LOW: 0 | 1 = new Uint8Array(Uint32Array.of(1).buffer)[0] === 1 ? 0 : 1;
 const HIGH: 0 | 1 = LOW === 0 ? 1 : 0;
 
 /**
- * Fills blocks of about a given size, all in the same memory: a finished one is good until the next is begun. New memory
- * for each would make V8 collect all garbage every few dozen megabytes, which stops a large keyspace for 100 ms.
+ * Encodes blocks of roughly a given size into one reused buffer, so a finished block is valid only until the next
+ * write. Allocating a buffer per block would trigger a full garbage collection every few dozen megabytes, which pauses
+ * a member with a large keyspace for 100 ms.
  */
 export class BlockWriter {
   readonly #blockBytes: number;
   #bytes: Uint8Array;
   #position: number = BLOCK_PREFIX_BYTES;
 
-  /** @param blockBytes a block is full when it has this many bytes; one record may exceed it */
+  /** @param blockBytes the size at which a block is full; the last record may extend past it */
   constructor(blockBytes: number) {
     this.#blockBytes = blockBytes;
     this.#bytes = new Uint8Array(blockBytes + MAX_RECORD_OVERHEAD_BYTES);
@@ -87,7 +94,7 @@ export class BlockWriter {
     return block;
   }
 
-  /** A whole number from 0 to 2^53 - 1. */
+  /** Writes an integer from 0 to 2^53 - 1 as a varint. */
   number(value: number): void {
     if (!(Number.isSafeInteger(value) && value >= 0))
       throw new InvariantViolation(`snapshot: ${value} is not a non-negative integer below 2^53`);
@@ -106,7 +113,7 @@ export class BlockWriter {
     this.#position += value.length;
   }
 
-  /** @param older this is an older version of the key of the record before */
+  /** @param isOlder true if the record is an older version of the same key as the preceding record */
   record(record: KeyRecord, isOlder: boolean): void {
     const { key, value, deleted, lease, sub, modRevision } = record;
     this.#reserve(MAX_RECORD_OVERHEAD_BYTES + key.length + value.length);

@@ -1,9 +1,11 @@
 /**
- * A frozen keyspace: everything as it was at one moment, read in slices while the keyspace goes on.
+ * A frozen keyspace (an "image") is a point-in-time view that is read incrementally while commands continue to be
+ * applied.
  *
- * Freezing clones the tree (O(1)) and copies what is small: leases, members, alarms, users. It pins the history that can be
- * read at that moment. The pin is released when one reading has ended, or `release` is called, or when the keyspace
- * has superseded too much meanwhile: then reading on fails with a clear error and a new image must be taken.
+ * Freezing clones the tree in O(1), copies the small state (leases, members, alarms, users) and pins the history that
+ * is readable at that moment. The pin is released when the last active reader finishes, when `release` is called, or
+ * when it retains too much compacted history. In the last two cases a read in progress fails with IMAGE_OVERTAKEN, and
+ * the caller must freeze the keyspace again.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -18,14 +20,14 @@ import type { KeyRecord } from "./record.ts";
 import { BlockKind, BlockWriter, FORMAT_VERSION, MAGIC } from "./snapshot-format.ts";
 import type { Tree } from "./tree.ts";
 
-/** Bytes hashed in one slice: one or two milliseconds. */
+/** Bytes hashed between yields, which takes one or two milliseconds. */
 const HASH_SLICE_BYTES = 512 * 1024;
 
-/** What hashing calls a record's bytes beside key and value. */
+/** Bytes that each record counts towards `HASH_SLICE_BYTES` in addition to its key and value. */
 const HASH_RECORD_BYTES = 64;
 
 export interface KeyspaceHash {
-  /** CRC-32C of all that can be read at the revisions from `compactRevision` to `hashRevision`. */
+  /** CRC-32C of all versions that are readable at revisions `compactRevision` to `hashRevision`. */
   readonly hash: number;
   readonly hashRevision: number;
   readonly compactRevision: number;
@@ -35,22 +37,23 @@ export interface KeyspaceImage {
   readonly revision: number;
   readonly compactRevision: number;
   /**
-   * The content for a snapshot, in chunks of about this many bytes. Each `next` is one slice of work. A chunk is good
-   * until the following `next`, which writes into the same memory: use it up, or copy it, before.
+   * Encodes the image as a snapshot, in chunks of about `chunkBytes`. Each call to `next` encodes one chunk and reuses
+   * the same buffer, so the caller must consume or copy a chunk before requesting the next.
    * @param edit returns the state to write in place of the frozen one
    * @throws QuorateError IMAGE_OVERTAKEN, from `next`
    */
   chunks(chunkBytes: number, edit?: StateEdit): Generator<Uint8Array, void, undefined>;
   /**
-   * HashKV up to a revision (0: all), in slices. The same on all members with the same revision and compacted revision.
+   * Computes the HashKV checksum up to `revision` (0 for the newest), yielding periodically. Members with the same
+   * revision and compacted revision compute the same hash.
    * @throws QuorateError if the revision is compacted or in the future; IMAGE_OVERTAKEN, from `next`
    */
   hash(revision: number): Generator<void, KeyspaceHash, undefined>;
-  /** Lets go of an image that is not read to its end. */
+  /** Releases the pinned history. Call this if the image will not be read to the end. */
   release(): void;
 }
 
-/** What is frozen. */
+/** The keyspace state captured by `freeze`. */
 export interface ImageContent {
   readonly mvcc: Mvcc;
   readonly leases: readonly Lease[];
@@ -73,7 +76,7 @@ export class FrozenKeyspace implements KeyspaceImage {
   readonly #tree: Tree;
   readonly #floor: readonly KeyRecord[];
   readonly #pin: Pin;
-  /** Generators that have begun and not ended. */
+  /** The number of generators that have started and not finished. */
   #readers = 0;
 
   constructor(content: ImageContent) {
@@ -149,7 +152,7 @@ export class FrozenKeyspace implements KeyspaceImage {
   hash(revision: number): Generator<void, KeyspaceHash, undefined> {
     const upTo = revision <= 0 ? this.revision : revision;
     if (upTo <= this.revision && upTo >= this.compactRevision) return this.#hash(upTo);
-    // Nothing will be read, so nobody would let go of it.
+    // No reader will start, so the pin would otherwise never be released.
     if (this.#readers === 0) this.release();
     throw upTo > this.revision ? etcdErrors.futureRevision() : etcdErrors.compacted();
   }
@@ -209,7 +212,7 @@ export class FrozenKeyspace implements KeyspaceImage {
   }
 }
 
-/** Whether a record is a tombstone that nobody can see: all readable revisions are at or behind it. */
+/** Returns true for a tombstone at or before the compacted revision, which no read can observe. */
 function isCompactedTombstone(record: KeyRecord, floor: number): boolean {
   return record.deleted && record.modRevision <= floor;
 }
@@ -229,8 +232,10 @@ function hashRecord(crc: Crc32c, record: KeyRecord, withKey: boolean): void {
 }
 
 /**
- * { 2 member ..., 3 removed id ..., 4 { 1 member, 2 alarm } ..., 5 change of users and roles ..., 6 their revision,
- *   7 bootstrap ID, 8 required command format }
+ * Encodes the state block as a protobuf message:
+ *
+ *     { 2 member (repeated), 3 removed ID (repeated), 4 { 1 member ID, 2 alarm } (repeated),
+ *       5 auth change (repeated), 6 auth revision, 7 bootstrap ID, 8 required command format }
  */
 function encodeState({ members, removedMembers, alarms, auth, bootstrapId, requiredFormat }: ImageState): Uint8Array {
   const w = new Writer();

@@ -6,7 +6,7 @@ import { Crc32c } from "./crc32c.ts";
 import { KeyspaceLoader } from "./keyspace.ts";
 import { bytesOf, codeOf, Driver, hashOf, loadSnapshot, putOp } from "./testing/driver.ts";
 
-/** Some of everything: leases, old versions, tombstones, a compaction, alarms. */
+/** Creates a keyspace with leases, old versions, tombstones, a compaction and an alarm. */
 function createPopulatedDriver(): Driver {
   const driver = new Driver();
   driver.grant(2n ** 62n, 100);
@@ -33,7 +33,7 @@ function observableState(driver: Driver): unknown {
   ];
 }
 
-test("a snapshot is read back in chunks with any borders", () => {
+test("a snapshot loads correctly for any write and read chunk size", () => {
   const driver = createPopulatedDriver();
   const expected = observableState(driver);
   for (const written of [1, 500, 1 << 20]) {
@@ -44,21 +44,21 @@ test("a snapshot is read back in chunks with any borders", () => {
   }
 });
 
-test("chunks stay near the wanted size, but for a record that is larger", () => {
+test("chunks stay near the requested size unless a single record is larger", () => {
   const driver = createPopulatedDriver();
   const sizes = [...driver.keyspace.freeze().chunks(1000)].map(({ length }) => length);
   assert.equal(sizes.filter((size) => size > 2000).length, 1);
   assert.ok(sizes.length > 5);
 });
 
-test("an empty keyspace has a snapshot too", () => {
+test("the snapshot of an empty keyspace can be loaded and written to", () => {
   const keyspace = loadSnapshot(bytesOf(new Driver().keyspace.freeze()));
   assert.deepEqual([keyspace.revision, keyspace.compactRevision, keyspace.keyCount], [1, -1, 0]);
   new Driver(keyspace).put("a");
   assert.equal(keyspace.revision, 2);
 });
 
-test("the hash is of all that can be read up to its revision, and of nothing else", () => {
+test("the hash covers exactly the readable versions up to its revision", () => {
   const driver = new Driver();
   for (let i = 0; i < 5; i++) driver.put("k", `v${i}`);
   const at4 = hashOf(driver.keyspace.freeze(), 4);
@@ -69,13 +69,13 @@ test("the hash is of all that can be read up to its revision, and of nothing els
   const now = hashOf(driver.keyspace.freeze());
   assert.equal(now.hashRevision, driver.keyspace.revision);
   assert.notEqual(now.hash, at4.hash);
-  // Another past makes another hash, though what lives now is the same.
+  // A different history gives a different hash, even though the live keys are the same.
   const twin = new Driver();
   for (let i = 0; i < 5; i++) twin.put("k", i === 2 ? "other" : `v${i}`);
   twin.put("other");
   twin.delete("k");
   assert.notEqual(hashOf(twin.keyspace.freeze()).hash, now.hash);
-  // When that past is compacted, they are equal.
+  // The hashes match once the differing version is compacted.
   driver.compact(5);
   twin.compact(5);
   assert.deepEqual(hashOf(twin.keyspace.freeze()), hashOf(driver.keyspace.freeze()));
@@ -89,7 +89,7 @@ test("the hash is of all that can be read up to its revision, and of nothing els
   );
 });
 
-test("hashing goes on in slices", () => {
+test("hashing a large keyspace yields periodically", () => {
   const driver = new Driver();
   for (let i = 0; i < 8; i++) driver.put(`k${i}`, "x".repeat(400_000));
   const slices = driver.keyspace.freeze().hash(0);
@@ -110,7 +110,7 @@ test("the checksum is CRC-32C", () => {
   assert.equal(numbers.value, bytes.value);
 });
 
-test("a snapshot that ends early, goes on too long, or is of another kind or version is refused", () => {
+test("a snapshot with missing or trailing bytes, a wrong magic or version, or an oversized block is rejected", () => {
   const bytes = bytesOf(createPopulatedDriver().keyspace.freeze(), 100);
   for (let end = 0; end < bytes.length; end += end < 2000 ? 1 : 997) {
     assert.throws(() => loadSnapshot(bytes.subarray(0, end)), { code: "SNAPSHOT_DAMAGED" }, `${end} bytes`);
@@ -130,7 +130,7 @@ test("a snapshot that ends early, goes on too long, or is of another kind or ver
   assert.throws(() => loadSnapshot(Uint8Array.of(255, 255, 255, 255)), /a block of 4294967295 bytes/);
 });
 
-test("any damage is refused with an error, or gives a keyspace that works; nothing else happens", () => {
+test("a corrupted snapshot is either rejected with a QuorateError or loads as a working keyspace", () => {
   const bytes = bytesOf(createPopulatedDriver().keyspace.freeze(), 200);
   let rejected = 0;
   fc.assert(
@@ -154,11 +154,11 @@ test("any damage is refused with an error, or gives a keyspace that works; nothi
     }),
     { numRuns: 500 },
   );
-  // About a fifth; most bytes are values.
+  // Only about a fifth are rejected, because most bytes belong to values.
   assert.ok(rejected > 20, `${rejected} rejected`);
 });
 
-test("a revision without changes, or more revisions than changes, is refused", () => {
+test("a revision without changes, or more revisions than changes, is rejected", () => {
   const driver = new Driver();
   driver.put("a");
   driver.put("b");
@@ -168,7 +168,7 @@ test("a revision without changes, or more revisions than changes, is refused", (
   const later = bytes.slice();
   later[10] = 4;
   assert.throws(() => loadSnapshot(later), /2 changes for 3 revisions/);
-  // The most that a number can say must not make an array of that size.
+  // The largest encodable revision must not cause an array of that size to be allocated.
   const huge = Uint8Array.of(15, 0, 0, 0, 1, 0x51, 0x4b, 0x45, 0x59, 1, ...HUGE, 0, ...bytes.subarray(12));
   assert.throws(() => loadSnapshot(huge), /2 changes for 9007199254740990 revisions/);
   driver.txn({ success: [putOp({ key: "c" }), putOp({ key: "d" })] });
@@ -181,9 +181,9 @@ test("a revision without changes, or more revisions than changes, is refused", (
 /** 2^53 - 1 as a varint. */
 const HUGE = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
 
-test("counts that do not agree with what came are refused", () => {
+test("a snapshot is rejected if the counts in its end block do not match its content", () => {
   const bytes = bytesOf(createPopulatedDriver().keyspace.freeze());
-  // The end block's content: four counts, the last bytes.
+  // The last bytes of the snapshot are the four counts of the end block.
   for (const fromEnd of [1, 2, 3, 4]) {
     const damaged = bytes.slice();
     const offset = damaged.length - fromEnd;

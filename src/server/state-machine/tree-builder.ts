@@ -1,9 +1,9 @@
-/** Builds the nodes of a tree from the leaves up. */
+/** Bulk-loads a B+tree from the leaves up. */
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { KeyRecord } from "./record.ts";
 import { MAX_FANOUT, makeInner, makeLeaf, type Node, type Owner } from "./tree-node.ts";
 
-/** Takes records in strictly ascending order of key. */
+/** Builds a tree from records that are pushed in strictly ascending key order. */
 export class TreeBuilder<Tree> {
   readonly #owner: Owner = {};
   readonly #make: (root: Node, owner: Owner, size: number) => Tree;
@@ -18,11 +18,11 @@ export class TreeBuilder<Tree> {
     this.#make = make;
   }
 
-  /** Returns false, and takes nothing, if the key is not above the last one. */
+  /** Appends a record. Returns false, without adding it, if its key is not greater than the previous key. */
   push(record: KeyRecord): boolean {
     if (this.#last !== null && !(this.#last.key < record.key)) return false;
     this.#last = record;
-    // Some room stays in each leaf, so that the first writes do not split all of them.
+    // Leave free space in each leaf, so that the first inserts do not split every leaf.
     if (this.#records.length === MAX_FANOUT - MAX_FANOUT / 8) this.#closeLeaf();
     this.#keys.push(record.key);
     this.#records.push(record);
@@ -47,7 +47,7 @@ export class TreeBuilder<Tree> {
     while (nodes.length > 1) {
       const parents: Node[] = [];
       const parentSeparators: ByteString[] = [];
-      // Even shares, so that no node is left with too few.
+      // Distribute the children evenly, so that no parent is underfull.
       const groups = Math.ceil(nodes.length / MAX_FANOUT);
       for (let group = 0; group < groups; group++) {
         const from = Math.floor((group * nodes.length) / groups);

@@ -1,38 +1,43 @@
 /**
- * The nodes of the tree, and the steps that concern one node or two neighbours. `tree.ts` says how they make a tree.
+ * B+tree nodes, and operations on one node or two siblings. `tree.ts` describes the tree as a whole.
  *
- * A node belongs to one `owner`, a token held by exactly one tree. Only a tree with the same token may change it; all
- * others see it as frozen and copy it first. So a clone is two new tokens, and nothing is visited.
+ * Each node has an `owner`, a token held by at most one tree. Only that tree may modify the node in place; any other
+ * tree must copy it first. Cloning a tree therefore only creates two new tokens, and visits no nodes.
  */
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { KeyRecord } from "./record.ts";
 
-/** Entries of a leaf and children of an inner node, at most. Measured on 1 M keys: 64 inserts a third slower. */
+/**
+ * The maximum number of records in a leaf, or children in an inner node. With 1 M keys, a fanout of 64 made inserts a
+ * third slower.
+ */
 export const MAX_FANOUT = 32;
 
-/** A node with fewer takes from, or is merged with, a neighbour. */
+/** A node that shrinks below this size borrows from a sibling or is merged with it. */
 export const MIN_FANOUT = 8;
 
-/** Who may change a node. Compared by identity only. */
+/** A token that identifies the tree allowed to modify a node. Compared by identity. */
 export type Owner = object;
 
 export interface Leaf {
   readonly leaf: true;
   readonly owner: Owner;
-  /** Sorted. The keys of `records` once more: a search that had to go through each record takes a quarter longer. */
+  /** The keys of `records`, sorted. They are duplicated here because a search through the records takes 25% longer. */
   readonly keys: ByteString[];
   readonly records: KeyRecord[];
-  /** How many of them are no tombstones. */
+  /** The number of records that are not tombstones. */
   live: number;
 }
 
 export interface Inner {
   readonly leaf: false;
   readonly owner: Owner;
-  /** One less than children. Keys in `children[i]` are below `separators[i]`, those in `children[i + 1]` are not. */
+  /**
+   * One fewer than `children`. Keys in `children[i]` are < `separators[i]`, and keys in `children[i + 1]` are >= it.
+   */
   readonly separators: ByteString[];
   readonly children: Node[];
-  /** Sum over the children. */
+  /** The sum of the children's `live` counts. */
   live: number;
 }
 
@@ -50,7 +55,7 @@ export function makeInner(owner: Owner, separators: ByteString[], children: Node
   return { leaf: false, owner, separators, children, live };
 }
 
-/** The node itself if `owner` may change it, else a copy that it may. */
+/** Returns the node itself if it belongs to `owner`, otherwise a shallow copy that does. */
 export function ownedNode(node: Node, owner: Owner): Node {
   if (node.owner === owner) return node;
   return node.leaf
@@ -58,7 +63,7 @@ export function ownedNode(node: Node, owner: Owner): Node {
     : { leaf: false, owner, separators: node.separators.slice(), children: node.children.slice(), live: node.live };
 }
 
-/** Where the first key >= `key` is, or would be. */
+/** Returns the index of the first key >= `key`, or `keys.length` if there is none. */
 export function lowerBound(keys: readonly ByteString[], key: ByteString): number {
   let low = 0;
   let high = keys.length;
@@ -70,7 +75,7 @@ export function lowerBound(keys: readonly ByteString[], key: ByteString): number
   return low;
 }
 
-/** Which child holds `key`: the number of separators <= `key`. */
+/** Returns the index of the child that covers `key`, which is the number of separators <= `key`. */
 export function childIndex(separators: readonly ByteString[], key: ByteString): number {
   let low = 0;
   let high = separators.length;
@@ -82,27 +87,30 @@ export function childIndex(separators: readonly ByteString[], key: ByteString): 
   return low;
 }
 
-/** Puts `value` at `index`, as `splice` does, without the array that `splice` makes. */
+/** Inserts `value` at `index`. Unlike `splice`, it allocates no result array. */
 export function insertAt<T>(array: T[], index: number, value: T): void {
   array.push(value);
   for (let i = array.length - 1; i > index; i--) array[i] = array[i - 1] as T;
   array[index] = value;
 }
 
-/** Takes out the element at `index`. */
+/** Removes the element at `index`. */
 export function removeAt<T>(array: T[], index: number): void {
   for (let i = index + 1; i < array.length; i++) array[i - 1] = array[i] as T;
   array.pop();
 }
 
-/** A node cut in two, and the smallest key of the right half. */
+/** The two halves of a split node, and the smallest key of the right half. */
 export interface Halves {
   readonly left: Node;
   readonly separator: ByteString;
   readonly right: Node;
 }
 
-/** Cuts a node before entry (or child) `at`. Both halves are new: arrays without spare room, which saves memory. */
+/**
+ * Splits a node before the record or child at index `at`. Both halves get new arrays without spare capacity, to save
+ * memory.
+ */
 export function splitNode(node: Node, at: number, owner: Owner): Halves {
   if (node.leaf) {
     return {
@@ -118,7 +126,7 @@ export function splitNode(node: Node, at: number, owner: Owner): Halves {
   };
 }
 
-/** Two neighbours of one height as one node, which may be too large. `separator` is the one between them. */
+/** Merges two siblings into one node, which may exceed `MAX_FANOUT`. `separator` is the parent's key between them. */
 export function joinNodes(left: Node, separator: ByteString, right: Node, owner: Owner): Node {
   if (left.leaf) {
     const leaf = right as Leaf;
@@ -128,7 +136,7 @@ export function joinNodes(left: Node, separator: ByteString, right: Node, owner:
   return makeInner(owner, left.separators.concat(separator, inner.separators), left.children.concat(inner.children));
 }
 
-/** Entries of a leaf, children of an inner node. */
+/** Returns the number of records in a leaf, or of children in an inner node. */
 export function sizeOf(node: Node): number {
   return node.leaf ? node.records.length : node.children.length;
 }

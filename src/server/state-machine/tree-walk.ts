@@ -1,15 +1,15 @@
-/** Ways through the nodes of a tree that change nothing. */
+/** Read-only traversals of the B+tree. */
 import { assert, InvariantViolation } from "../../errors.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { KeyRecord } from "./record.ts";
 import { childIndex, type Inner, type Leaf, lowerBound, MAX_FANOUT, type Node, sizeOf } from "./tree-node.ts";
 
-/** Called with each record; false ends the walk. */
+/** Called for each record. Returning false stops the traversal. */
 export type Visitor = (record: KeyRecord) => boolean;
 
-/** A walk that can be interrupted: unlike `visit` it keeps its place between calls. */
+/** A resumable traversal. Unlike `visit`, it keeps its position between calls. */
 export class TreeCursor {
-  /** Nodes on the way to the next record, and the next child of each. */
+  /** The inner nodes on the path to the current leaf, and the index of the next child of each. */
   readonly #nodes: Inner[] = [];
   readonly #next: number[] = [];
   #leaf: Leaf;
@@ -53,7 +53,10 @@ export class TreeCursor {
   }
 }
 
-/** Visits the living (or all) records of a subtree with `from` <= key < `to` in order. False: the visitor ended it. */
+/**
+ * Visits a subtree's records in [`from`, `to`) in ascending order, skipping tombstones if `liveOnly` is set. Returns
+ * false if the visitor stopped the traversal.
+ */
 export function ascend(
   node: Node,
   from: ByteString,
@@ -82,7 +85,7 @@ export function ascend(
   return true;
 }
 
-/** As `ascend`, from the largest key down. */
+/** Like `ascend`, but in descending key order. */
 export function descend(
   node: Node,
   from: ByteString,

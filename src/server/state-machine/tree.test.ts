@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { type KeyRecord, makeRecord, makeTombstone } from "./record.ts";
 import { Tree } from "./tree.ts";
 
-/** A tree and what it must hold, in order. */
+/** A tree and its expected records, sorted by key. */
 interface TreeAndModel {
   readonly tree: Tree;
   readonly model: KeyRecord[];
@@ -46,7 +46,9 @@ function assertMatchesModel({ tree, model }: TreeAndModel): void {
   assert.equal(cursor.next(), null);
 }
 
-/** Keys of up to 2 of 24 letters, some 600; with filling up there are enough for trees of three levels. */
+/**
+ * Keys have one or two of 24 letters, about 600 in all. The "fill" step adds enough keys for a tree of three levels.
+ */
 const letter = fc.integer({ min: 0, max: 23 }).map((n) => String.fromCharCode(97 + n));
 const key = fc.tuple(letter, letter).map(([a, b]) => (b === "a" ? a : a + b));
 const to = fc.oneof(key, fc.constant(null));
@@ -64,7 +66,7 @@ const step = fc.oneof(
   { weight: 4, arbitrary: fc.record({ type: fc.constant("look" as const), from: key, to, liveOnly: fc.boolean() }) },
 );
 
-test("any interleaving of changes in any number of clones: each tree holds what its own array does", () => {
+test("each clone matches its own model under any interleaving of changes", () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 10, maxLength: 150, size: "max" }), (steps) => {
       const pairs: TreeAndModel[] = [{ tree: new Tree(), model: [] }];
@@ -75,7 +77,7 @@ test("any interleaving of changes in any number of clones: each tree holds what 
         switch (action.type) {
           case "set": {
             const entry = record(action.key, ++revision, action.deleted);
-            // As writers do: look, then replace.
+            // Get the key before replacing it, as `Mvcc.put` does.
             if (action.getFirst)
               assert.equal(
                 tree.get(action.key),
@@ -131,7 +133,7 @@ test("any interleaving of changes in any number of clones: each tree holds what 
   );
 });
 
-test("a tree built from sorted records equals one grown record by record, and can be changed", () => {
+test("a bulk-loaded tree matches the model, before and after further changes", () => {
   fc.assert(
     fc.property(fc.nat(3000), fc.array(key, { maxLength: 40 }), (size, changes) => {
       const builder = Tree.builder();
@@ -158,7 +160,7 @@ test("a tree built from sorted records equals one grown record by record, and ca
   );
 });
 
-test("growing keys leave full nodes behind, and a tree can be emptied from either end", () => {
+test("a tree filled with ascending keys stays valid while it is emptied from either end", () => {
   for (const order of ["up", "down"] as const) {
     const tree = new Tree();
     const model: KeyRecord[] = [];
@@ -176,7 +178,7 @@ test("growing keys leave full nodes behind, and a tree can be emptied from eithe
   }
 });
 
-test("walks end when the visitor says so, and pass over tombstones if told to", () => {
+test("a traversal stops when the visitor returns false, and skips tombstones on request", () => {
   const tree = new Tree();
   for (let i = 0; i < 20_000; i++) tree.set(record(String(i).padStart(6, "0"), i + 2, i < 19_990));
   const seen = collect((visit) => tree.visit("", null, true, (entry) => visit(entry) && entry.key !== "019992"));
@@ -191,7 +193,7 @@ test("walks end when the visitor says so, and pass over tombstones if told to", 
   );
 });
 
-test("a write right after a look finds its leaf also if that was split, joined or cloned in between", () => {
+test("a write after a get of the same key finds its leaf even if the leaf was split, merged or cloned in between", () => {
   for (const between of ["split", "join", "clone"] as const) {
     for (let keyIndex = 0; keyIndex < 60; keyIndex++) {
       const tree = new Tree();
@@ -225,7 +227,7 @@ test("a write right after a look finds its leaf also if that was split, joined o
   }
 });
 
-test("a write of the key behind a deleted one reaches the tree also if its leaf was joined with another", () => {
+test("a write to the key next to a deleted key succeeds even if the deletion merged its leaf", () => {
   for (const step of [1, -1]) {
     const tree = new Tree();
     const names = Array.from({ length: 300 }, (_, i) => String(i).padStart(3, "0"));
@@ -241,7 +243,7 @@ test("a write of the key behind a deleted one reaches the tree also if its leaf 
   }
 });
 
-test("dead subtrees are not looked into: a queue's consumed head does not slow down reads of its front", () => {
+test("scans and counts skip fully deleted subtrees, such as the consumed head of a queue", () => {
   let recordReads = 0;
   const builder = Tree.builder();
   for (let i = 0; i < 20_000; i++) {
@@ -263,8 +265,9 @@ test("dead subtrees are not looked into: a queue's consumed head does not slow d
   assert.ok(recordReads < 200, `read ${recordReads} records`);
 });
 
-test("a tree that only grew at its end can be emptied from its end, whatever its size", () => {
-  // Where the newest part is cut off alone, an inner node was left with one child, which then had no neighbour to join.
+test("keys can be deleted from the end of an append-only tree, for a range of tree sizes", () => {
+  // Regression test: splitting off only the tail must not leave an inner node with one child, which has no sibling to
+  // merge with.
   for (let size = 1000; size < 1200; size++) {
     const tree = new Tree();
     const name = (i: number): string => `k${String(i).padStart(6, "0")}`;

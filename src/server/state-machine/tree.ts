@@ -1,18 +1,19 @@
 /**
- * A copy-on-write B+tree from key to the key's newest record.
+ * A copy-on-write B+tree that maps each key to its newest record.
  *
  *                     ┌────────── g ───── p ──────────┐            inner: separators, children, live count
  *               ┌─ c ─ e ─┐        …             ┌─ s ─ w ─┐
  *             a b │ c d │ e f                  p r │ s t │ w z     leaves: records in order of key
  *
- * `clone()` costs nothing: both trees then copy a node before they first change it. So a snapshot is a clone that is
- * read in slices while writes go on, and pays only for the paths that the writes touch.
+ * `clone()` is O(1): afterwards each tree copies a node before first modifying it. A snapshot reads a clone
+ * incrementally while writes continue, and costs only the copies of the paths that those writes touch.
  *
- * Each node knows how many of its records are no tombstones: counting a range takes O(log n), and a walk over living
- * records passes dead subtrees in one step (a queue's consumed head would otherwise slow down each read of its front).
+ * Each node counts its live (non-tombstone) records. Counting a range therefore takes O(log n), and a scan of live
+ * records skips a fully deleted subtree in one step. Otherwise the deleted messages at the head of a queue would slow
+ * down every read of it.
  *
- * Why not a Map beside it for single keys: it cannot be cloned, and costs 50 bytes a key to save a few hundred
- * nanoseconds.
+ * There is no additional Map for point lookups. It could not be cloned cheaply, and would cost 50 bytes per key to save
+ * a few hundred nanoseconds.
  */
 import { InvariantViolation } from "../../errors.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
@@ -57,12 +58,12 @@ export class Tree {
     this.#size = 0;
   }
 
-  /** Records, tombstones among them. */
+  /** The number of records, including tombstones. */
   get size(): number {
     return this.#size;
   }
 
-  /** Records that are no tombstones. */
+  /** The number of records that are not tombstones. */
   get live(): number {
     return this.#root.live;
   }
@@ -72,7 +73,7 @@ export class Tree {
     const copy = new Tree();
     copy.#root = this.#root;
     copy.#size = this.#size;
-    // The nodes belong to nobody now.
+    // The shared nodes keep the old token, so both trees must copy them before writing.
     this.#owner = {};
     return copy;
   }
@@ -92,7 +93,7 @@ export class Tree {
     return this.#found;
   }
 
-  /** Puts a record in the place of the one with its key, or adds it. */
+  /** Inserts a record, or replaces the record with the same key. */
   set(record: KeyRecord): void {
     const old = this.#found === record.older ? this.#found : this.get(record.key);
     const leaf = this.#ownPath((record.deleted ? 0 : 1) - (old === undefined || old.deleted ? 0 : 1));
@@ -109,7 +110,7 @@ export class Tree {
     if (leaf.records.length > MAX_FANOUT) this.#split(leaf, at);
   }
 
-  /** Takes a record out. Returns whether it was there. */
+  /** Removes a key's record. Returns false if there was none. */
   delete(key: ByteString): boolean {
     const record = this.get(key);
     if (record === undefined) return false;
@@ -123,31 +124,31 @@ export class Tree {
   }
 
   /**
-   * Visits records with `from` <= key < `to` (null: no end) in ascending order.
-   * @param living pass over tombstones
-   * @returns false if the visitor ended it
+   * Visits records in [`from`, `to`) in ascending order. A null `to` is unbounded.
+   * @param liveOnly skip tombstones
+   * @returns false if the visitor stopped the traversal
    */
   visit(from: ByteString, to: ByteString | null, liveOnly: boolean, visitor: Visitor): boolean {
     return ascend(this.#root, from, to, liveOnly, visitor);
   }
 
-  /** As `visit`, from the largest key down. */
+  /** Like `visit`, but in descending key order. */
   visitDescending(from: ByteString, to: ByteString | null, liveOnly: boolean, visitor: Visitor): boolean {
     return descend(this.#root, from, to, liveOnly, visitor);
   }
 
-  /** Walks over all records, tombstones among them, in ascending order. Good until the tree is next changed. */
+  /** Returns a cursor over all records, including tombstones, in ascending order. Modifying the tree invalidates it. */
   cursor(): TreeCursor {
     return new TreeCursor(this.#root);
   }
 
-  /** Living records with `from` <= key < `to` (null: no end). O(log n). */
+  /** Counts the live records in [`from`, `to`) in O(log n). A null `to` is unbounded. */
   count(from: ByteString, to: ByteString | null): number {
     const below = to === null ? this.#root.live : this.#rank(to);
     return Math.max(0, below - this.#rank(from));
   }
 
-  /** Living records with a key below `key`. */
+  /** Counts the live records whose keys are less than `key`. */
   #rank(key: ByteString): number {
     let node = this.#root;
     let rank = 0;
@@ -197,12 +198,13 @@ export class Tree {
     const path = this.#innerPath();
     const slots = this.#slots;
     const depth = path.length;
-    // Keys that only grow (numbered jobs, dates) would leave half-empty nodes behind: cut the newest off instead.
+    // Ascending keys (job numbers, dates) would leave every node half empty after an even split, so split off only the
+    // tail.
     let isAppend = at === leaf.records.length - 1;
     for (let i = 0; isAppend && i < depth; i++) isAppend = slots[i] === (path[i] as Inner).children.length - 1;
     let node: Node = leaf;
     for (let level = depth - 1; sizeOf(node) > MAX_FANOUT; level--) {
-      // An inner node keeps two children at least: a child alone would have no neighbour to join.
+      // An inner node needs at least two children, because an only child has no sibling to merge with.
       const rightSize = node.leaf ? 1 : 2;
       const halves = splitNode(node, isAppend ? sizeOf(node) - rightSize : sizeOf(node) >>> 1, this.#owner);
       if (level < 0) {
@@ -218,7 +220,7 @@ export class Tree {
     }
   }
 
-  /** Joins the small node at the end of the path with a neighbour, then its ancestors as far as needed. */
+  /** Merges or rebalances the underfull leaf of the last search with a sibling, then its ancestors as needed. */
   #rebalance(): void {
     const path = this.#innerPath();
     for (let level = path.length - 1; level >= 0; level--) {
@@ -246,7 +248,7 @@ export class Tree {
     while (!this.#root.leaf && this.#root.children.length === 1) this.#root = this.#root.children[0] as Node;
   }
 
-  /** Throws unless all that the drawing promises holds. For tests: it visits every node. */
+  /** Throws if a structural invariant is violated. It visits every node, so use it only in tests. */
   check(): void {
     const depths = new Set<number>();
     const size = checkNode(this.#root, "", null, 0, depths, true);
@@ -254,7 +256,7 @@ export class Tree {
     if (depths.size !== 1) throw new InvariantViolation(`tree: leaves at depths ${[...depths].join(", ")}`);
   }
 
-  /** Builds a tree from records in ascending order of key, without a search for each. */
+  /** Returns a builder that bulk-loads records in ascending key order, without a search per record. */
   static builder(): TreeBuilder<Tree> {
     return new TreeBuilder((root, owner, size) => {
       const tree = new Tree();

@@ -20,7 +20,7 @@ function holds(driver: Driver, compare: Partial<Compare>): boolean {
   return driver.txn({ compare: [{ ...DEFAULT_COMPARE, ...compare }] }).succeeded;
 }
 
-test("a put bumps the revision also with an equal value, counts versions, and starts anew after a deletion", () => {
+test("a put increments the revision and version even if the value is unchanged; the version restarts after a delete", () => {
   const driver = new Driver();
   driver.put("k", "v");
   driver.put("k", "v");
@@ -47,7 +47,7 @@ test("deleting nothing does not bump the revision, deleting a range bumps it onc
   assert.deepEqual(driver.delete("a").prevKvs, []);
 });
 
-test("prev_kv, ignore_value and ignore_lease", () => {
+test("a put honours prev_kv, ignore_value and ignore_lease", () => {
   const driver = new Driver();
   driver.grant(7n);
   assert.equal(driver.put("k", "1", { prevKv: true }).prevKv, null);
@@ -58,7 +58,7 @@ test("prev_kv, ignore_value and ignore_lease", () => {
   assert.deepEqual([driver.get("k")?.value, driver.get("k")?.lease], ["4", 7n]);
   driver.put("k", "5", { ignoreLease: true });
   assert.deepEqual([driver.get("k")?.value, driver.get("k")?.lease], ["5", 7n]);
-  // Without either the lease is lost.
+  // A put with neither `lease` nor `ignoreLease` detaches the key from its lease.
   driver.put("k", "6");
   assert.deepEqual([driver.get("k")?.lease, driver.keyspace.leases.keys(7n)], [0n, []]);
   const revision = driver.keyspace.revision;
@@ -74,7 +74,7 @@ test("prev_kv, ignore_value and ignore_lease", () => {
     codeOf(() => driver.put("k", "", { lease: 8n })),
     "LEASE_NOT_FOUND",
   );
-  // A put of its own names the lease first, one in a transaction the key.
+  // A standalone put reports the missing lease first, whereas a put in a transaction reports the missing key first.
   assert.equal(
     codeOf(() => driver.put("x", "", { lease: 8n, ignoreValue: true })),
     "LEASE_NOT_FOUND",
@@ -86,7 +86,7 @@ test("prev_kv, ignore_value and ignore_lease", () => {
   assert.equal(driver.keyspace.revision, revision);
 });
 
-test("comparisons of every target and result", () => {
+test("comparisons are evaluated correctly for every target and operator", () => {
   const driver = new Driver();
   driver.grant(7n);
   driver.put("k", "b");
@@ -106,7 +106,7 @@ test("comparisons of every target and result", () => {
       [greater, [true, false, false]],
       [less, [false, false, true]],
       [notEqual, [true, false, true]],
-      // etcd takes a result it does not know for true.
+      // etcd treats an unknown comparison operator as true.
       [9, [true, true, true]],
     ] as const) {
       const found = [below, same, above].map((field) => holds(driver, { target, result, ...field }));
@@ -141,7 +141,7 @@ test("a comparison with a range must hold for all keys in it", () => {
   assert.equal(holds(driver, { target: 0, result: 0, version: 1, key: "x", rangeEnd: "\0" }), false);
 });
 
-test("operations see the ones before, share one revision, and answer with it", () => {
+test("operations see earlier writes of the transaction, share one revision and report it in their responses", () => {
   const driver = new Driver();
   driver.put("a", "old");
   const { succeeded, responses } = driver.txn({
@@ -183,7 +183,7 @@ test("operations see the ones before, share one revision, and answer with it", (
   assert.deepEqual(driver.changesFrom(3), ["a@3<old", "b@3"]);
 });
 
-test("a transaction that writes nothing keeps the revision, whichever way it goes", () => {
+test("a transaction that changes nothing does not advance the revision, in either branch", () => {
   const driver = new Driver();
   driver.put("a");
   const never: Compare = { ...DEFAULT_COMPARE, target: 0, result: 0, version: 5 };
@@ -197,13 +197,13 @@ test("a transaction that writes nothing keeps the revision, whichever way it goe
   });
 });
 
-test("inner transactions: all comparisons are made before any write, answers nest, their header is empty", () => {
+test("nested transactions evaluate comparisons before any write, and return nested responses with an empty header", () => {
   const driver = new Driver();
   const absent: Compare = { ...DEFAULT_COMPARE, target: 0, result: 0, version: 0 };
   const { responses } = driver.txn({
     success: [
       putOp({ key: "k", value: "outer" }),
-      // Sees no k yet, though the put before wrote it.
+      // The comparison does not see k, although the preceding put writes it.
       txnOp({ compare: [absent], success: [rangeOp({ key: "k" })], failure: [putOp({ key: "wrong" })] }),
     ],
   });
@@ -216,7 +216,7 @@ test("inner transactions: all comparisons are made before any write, answers nes
   assert.equal(driver.get("wrong"), null);
 });
 
-test("what cannot be done fails the whole transaction before any write", () => {
+test("an invalid operation fails the whole transaction before any write", () => {
   const driver = new Driver();
   for (const key of ["a", "b", "c"]) driver.put(key, "0");
   driver.compact(3);
@@ -236,14 +236,14 @@ test("what cannot be done fails the whole transaction before any write", () => {
     );
     assert.deepEqual([driver.keyspace.revision, driver.get("a")?.value, driver.get("b")?.value], [4, "0", "0"]);
   }
-  // What is on the way not taken does not matter.
+  // Invalid operations in the branch that is not taken are ignored.
   driver.txn({ success: writes, failure: failing.map(([, op]) => op) });
   assert.equal(driver.keyspace.revision, 5);
-  // The compacted revision itself can be read, and 0 stands for now.
+  // The compacted revision itself is readable, and 0 means the current revision.
   driver.txn({ success: [rangeOp({ key: "a", revision: 3 }), rangeOp({ key: "a", revision: 0 })] });
 });
 
-test("one transaction may put a key and then delete it: both are told, with the value before the transaction", () => {
+test("a transaction can put and then delete a key; both events carry the value from before the transaction", () => {
   const driver = new Driver();
   driver.put("k", "before");
   driver.txn({
@@ -257,7 +257,7 @@ test("one transaction may put a key and then delete it: both are told, with the 
   assert.deepEqual([driver.keyspace.historyBytes, driver.keyspace.liveBytes, driver.keyspace.keyCount], [0, 0, 0]);
 });
 
-test("which transactions need the log, and which have puts", () => {
+test("transactions are classified as read-only, serializable or containing puts; readTxn rejects writes", () => {
   const read = rangeOp({ serializable: true });
   assert.equal(isReadOnly(EMPTY_TXN), true);
   assert.equal(isReadOnly({ ...EMPTY_TXN, success: [read], failure: [read] }), true);
@@ -278,7 +278,7 @@ test("which transactions need the log, and which have puts", () => {
   assert.throws(() => driver.keyspace.readTxn({ ...EMPTY_TXN, success: [putOp({})] }), /must go through the log/);
 });
 
-test("a command that no member can read is an error result and changes nothing", () => {
+test("a malformed request returns an error result and an unknown command throws; neither changes the state", () => {
   const { keyspace } = new Driver();
   const good = encodeCommand({ type: "put", request: { ...DEFAULT_PUT, value: "v" } });
   for (const bytes of [good.subarray(0, 3), Uint8Array.of(8, 0)]) {
@@ -286,7 +286,7 @@ test("a command that no member can read is an error result and changes nothing",
     assert.equal(result.type, "error");
     assert.equal(keyspace.revision, 1);
   }
-  // What a later version may carry out ends the member instead.
+  // A command that a newer version might be able to apply throws instead, which stops the member.
   for (const bytes of [new Uint8Array(0), Uint8Array.of(0), Uint8Array.of(99, 1, 2)]) {
     assert.equal(
       codeOf(() => keyspace.apply(bytes)),
@@ -297,7 +297,7 @@ test("a command that no member can read is an error result and changes nothing",
   assert.equal(keyspace.apply(good).type, "put");
 });
 
-test("a transaction whose answer no member has memory for is refused, and changes nothing", () => {
+test("a transaction that could return more than MAX_KEYS_READ keys is rejected and changes nothing", () => {
   const driver = new Driver();
   const keys = 1_000;
   for (let n = 0; n < keys; n++) driver.put(`k${n}`);
@@ -320,7 +320,7 @@ test("a transaction whose answer no member has memory for is refused, and change
   );
   assert.equal(driver.keyspace.revision, revision);
   assert.equal(driver.get("new"), null);
-  // Puts of the same transaction count, too: there may be more of them than there were keys.
+  // Keys put by the same transaction also count, because they may outnumber the existing keys.
   const puts = Array.from({ length: 4_000 }, (_, n) => putOp({ key: `l${n}` }));
   const all = Array.from({ length: 4_000 }, () => rangeOp({ key: "l", rangeEnd: "m" }));
   assert.equal(

@@ -1,11 +1,12 @@
 /**
- * Puts, deletions and transactions, with etcd's exact meaning (`server/etcdserver/txn/txn.go`).
+ * Executes puts, deletes and transactions with etcd's exact semantics (`server/etcdserver/txn/txn.go`).
  *
- * A transaction runs in two passes, so that it does everything or nothing:
+ * A transaction runs in two passes, which makes it atomic:
  *
  * 1. *Plan*: evaluate the comparisons and validate the selected operations (revisions of ranges, leases of puts, keys
  *    that must exist). As in etcd, a nested comparison sees the state before the outermost transaction.
- * 2. *Execute* in order; each operation sees the ones before. All changes have one revision. Nothing fails here.
+ * 2. *Execute* the operations in order. Each sees the effects of earlier ones, and all changes share one revision. This
+ *    pass cannot fail.
  */
 import { assert } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
@@ -30,20 +31,20 @@ import { executeRange, maxKeysReturned, upperBound } from "./range.ts";
 import type { KeyRecord } from "./record.ts";
 
 /**
- * Keys that the ranges of one transaction may answer with, all together: no answer has room for more. All members carry
- * out a transaction that writes, and do so again when they start. One that took more memory than they have would end
- * them all, each time.
+ * The maximum total number of keys that the ranges of one transaction may return. A response could not hold more. Every
+ * member applies a write transaction and replays it at startup, so a transaction that exhausted memory would crash all
+ * members repeatedly.
  */
 export const MAX_KEYS_READ = 10_000_000;
 
-/** What transactions work on. */
+/** The parts of the keyspace that transactions read and modify. */
 export interface State {
   readonly mvcc: Mvcc;
   readonly leases: Leases;
   counts: OperationCounts;
 }
 
-/** What the two passes over a transaction keep track of. */
+/** State shared by the two passes of a transaction. */
 interface TxnContext {
   /** Whether the comparisons held, for each transaction that runs, in execution order. */
   readonly outcomes: boolean[];
@@ -51,16 +52,19 @@ interface TxnContext {
   /** Upper bounds on the keys that the planned operations return, and on those that they add. */
   keysRead: number;
   puts: number;
-  /** Comparisons and operations executed. */
+  /** The number of comparisons and operations executed. */
   executed: number;
 }
 
-/** Most results are one of these. They are immutable, so all responses share them. */
+/** The most common results. They are immutable, so all responses share them. */
 const NO_PREVIOUS: PutResult = { prevKv: null };
 const NONE_DELETED: DeleteRangeResult = { deleted: 0, prevKvs: [] };
 const ONE_DELETED: DeleteRangeResult = { deleted: 1, prevKvs: [] };
 
-/** Whether a transaction can be answered without the log. One that holds another never is, as in etcd. */
+/**
+ * Returns true if a transaction has only ranges, and so can bypass the log. As in etcd, a nested transaction counts as
+ * a write.
+ */
 export function isReadOnly(request: TxnRequest): boolean {
   return request.success.every(isRange) && request.failure.every(isRange);
 }
@@ -69,12 +73,12 @@ function isRange(op: RequestOp): boolean {
   return op.type === "range";
 }
 
-/** Whether a transaction only reads, and contents itself with what this member has. */
+/** Returns true if a transaction has only serializable ranges, and so can be served from this member's local state. */
 export function isSerializable(request: TxnRequest): boolean {
   return [...request.success, ...request.failure].every((op) => op.type === "range" && op.request.serializable);
 }
 
-/** Whether a transaction may put something, at any depth. */
+/** Returns true if either branch of a transaction contains a put, at any depth. */
 export function hasPuts(request: TxnRequest): boolean {
   return request.success.some(mayPut) || request.failure.some(mayPut);
 }
@@ -83,15 +87,18 @@ function mayPut(op: RequestOp): boolean {
   return op.type === "put" || (op.type === "txn" && hasPuts(op.request));
 }
 
-/** Makes one put, in a write transaction that the caller ends. @throws QuorateError before any change */
+/**
+ * Applies a put. The caller must commit it with `mvcc.end()`.
+ * @throws QuorateError before making any change
+ */
 export function applyPut(state: State, request: PutRequest): PutResult {
-  // A put of its own names a missing lease first, one in a transaction a missing key.
+  // A standalone put reports a missing lease first, whereas a put in a transaction reports a missing key first.
   checkLease(state, request);
   checkPrevious(state, request);
   return put(state, request);
 }
 
-/** Deletes a range, in a write transaction that the caller ends. */
+/** Deletes a range. The caller must commit the deletion with `mvcc.end()`. */
 export function applyDeleteRange(state: State, request: DeleteRangeRequest): DeleteRangeResult {
   const { mvcc } = state;
   state.counts.deletes++;
@@ -113,9 +120,9 @@ function remove(state: State, record: KeyRecord): void {
 }
 
 /**
- * Makes a transaction, within a write transaction that the caller ends.
- * @param respond false: skip the ranges and leave `responses` empty
- * @throws QuorateError before any change
+ * Applies a transaction. The caller must commit it with `mvcc.end()`.
+ * @param respond if false, ranges are skipped and `responses` is left empty
+ * @throws QuorateError before making any change
  */
 export function applyTxn(state: State, request: TxnRequest, respond: boolean): TxnResult {
   const context: TxnContext = { outcomes: [], nextOutcome: 0, keysRead: 0, puts: 0, executed: 0 };
@@ -126,7 +133,10 @@ export function applyTxn(state: State, request: TxnRequest, respond: boolean): T
   return { succeeded, responses };
 }
 
-/** Answers a transaction that does not write. @throws QuorateError */
+/**
+ * Executes a read-only transaction.
+ * @throws QuorateError if a range is invalid or the response would be too large
+ */
 export function executeReadOnly(state: State, request: TxnRequest): TxnResult {
   assert(isReadOnly(request), "a transaction with writes must go through the log");
   return applyTxn(state, request, true);
@@ -198,7 +208,7 @@ function put({ mvcc, leases, counts }: State, request: PutRequest): PutResult {
   counts.put(request);
   const previous = mvcc.get(request.key);
   const value = request.ignoreValue ? (previous?.value ?? "") : request.value;
-  // The lease's own number, so that records share one object.
+  // Use the lease's own bigint, so that its records share one object.
   const leaseId = request.ignoreLease ? (previous?.lease ?? 0n) : request.lease;
   const lease = leaseId === 0n ? 0n : (leases.get(leaseId)?.id ?? 0n);
   leases.attach(previous?.key ?? request.key, lease, previous?.lease ?? 0n);
@@ -228,7 +238,8 @@ function evaluateCompare(mvcc: Mvcc, compare: Compare): boolean {
 }
 
 function evaluateForKey(kv: KeyValue | null, compare: Compare): boolean {
-  // No value at all can be told apart from an empty one by no client, so nothing holds for it, not even "not equal".
+  // A client cannot distinguish a missing value from an empty one, so every value comparison on a missing key fails,
+  // even "not equal".
   if (kv === null && compare.target === CompareTarget.value) return false;
   const order = compareTarget(kv, compare);
   switch (compare.result) {
@@ -241,12 +252,15 @@ function evaluateForKey(kv: KeyValue | null, compare: Compare): boolean {
     case CompareResult.less:
       return order < 0;
     default:
-      // etcd takes a result it does not know for true, and a target it does not know for equal.
+      // etcd treats an unknown comparison operator as true, and an unknown target as equal.
       return true;
   }
 }
 
-/** Negative, 0 or positive, as what a key has is less than, equal to or greater than what it is compared with. */
+/**
+ * Returns a negative number, 0 or a positive number if the key's target field is less than, equal to or greater than
+ * the operand.
+ */
 function compareTarget(kv: KeyValue | null, compare: Compare): number {
   switch (compare.target) {
     case CompareTarget.version:

@@ -1,15 +1,14 @@
 /**
- * Watchers that have been told everything up to the same revision, and so go on together.
+ * A cohort is a group of watchers that have received all events up to the same revision, and advance together.
  *
- * A position belongs to the cohort, not to each watcher: one change moves a million watchers by changing one number.
- * When two cohorts meet, the smaller one joins the larger, so a watcher changes its cohort at most log n times on its
- * way to the present.
+ * The cohort stores the position, so updating one number advances a million watchers. When two cohorts reach the same
+ * revision, the smaller is merged into the larger, so a watcher changes cohort at most log n times while catching up.
  */
 import type { WatchEvent } from "../../shared/wire/kv.ts";
 import type { Watcher, WatchRequest, WatchSink } from "./watch.ts";
 
 export class Cohort {
-  /** The first revision its members have not been told of. */
+  /** The first revision that has not been delivered to the cohort's watchers. */
   nextRevision: number;
   readonly members: Set<WatcherState> = new Set();
 
@@ -17,7 +16,7 @@ export class Cohort {
     this.nextRevision = nextRevision;
   }
 
-  /** Two cohorts at the same revision become one: the one returned. */
+  /** Merges two cohorts at the same revision, and returns the merged cohort. */
   static merge(a: Cohort, b: Cohort): Cohort {
     const [large, small] = a.members.size >= b.members.size ? [a, b] : [b, a];
     for (const watcher of small.members) {
@@ -34,7 +33,7 @@ export class Cohort {
   }
 }
 
-/** What a watcher can ask of its hub. */
+/** The part of `WatchHub` that a watcher uses. */
 export interface WatcherOwner {
   readonly currentRevision: number;
   resume(watcher: WatcherState): void;
@@ -45,11 +44,11 @@ export class WatcherState implements Watcher {
   readonly request: WatchRequest;
   readonly sink: WatchSink;
   readonly #owner: WatcherOwner;
-  /** Null: paused, or over. */
+  /** Null while the watcher is paused, and after it has ended. */
   cohort: Cohort | null = null;
-  /** Where it goes on; counts while it has no cohort. */
+  /** The next revision to deliver. Used only while the watcher has no cohort. */
   ownNextRevision: number;
-  /** Events found for it in the current pass. */
+  /** The events collected for this watcher in the current pass. */
   pending: WatchEvent[] | null = null;
   /** The number of watchers whose `pending` begins with the same change. */
   fanOut = 0;
@@ -77,7 +76,7 @@ export class WatcherState implements Watcher {
     this.#owner.cancel(this);
   }
 
-  /** Leaves its cohort, if any, and keeps its place. */
+  /** Leaves the current cohort, if any, and saves the position in `ownNextRevision`. */
   leaveCohort(): void {
     if (this.cohort === null) return;
     this.ownNextRevision = this.cohort.nextRevision;

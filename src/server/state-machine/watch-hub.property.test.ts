@@ -5,7 +5,7 @@ import { Client, History, matches, request } from "./testing/watch-fixture.ts";
 import type { Watcher } from "./watch.ts";
 import { WatchHub } from "./watch-hub.ts";
 
-test("every watcher sees exactly its changes from its start on, in order, or is told that they are gone", () => {
+test("every watcher receives exactly the matching changes from its start revision, in order, or is notified of a compaction", () => {
   const keys = ["a", "b", "ba", "c"];
   const step = fc.oneof(
     { weight: 6, arbitrary: fc.record({ op: fc.constant("change" as const), which: fc.nat(15), del: fc.nat(15) }) },

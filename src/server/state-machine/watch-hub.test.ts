@@ -4,7 +4,7 @@ import { Client, History, request } from "./testing/watch-fixture.ts";
 import type { Watcher, WatchSink } from "./watch.ts";
 import { WatchHub } from "./watch-hub.ts";
 
-test("a watcher from now on sees later changes of its keys, each batch in one call", () => {
+test("a watcher without a start revision receives later changes to its keys, in one call per batch", () => {
   const history = new History();
   history.change("a");
   const hub = new WatchHub(history);
@@ -25,7 +25,7 @@ test("a watcher from now on sees later changes of its keys, each batch in one ca
   assert.equal(watcher.nextRevision, 6);
 });
 
-test("a delete event has only its key and revision; previous versions come on request, never for creations", () => {
+test("a delete event has only a key and revision; prevKv is included on request, except for creations", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const client = new Client();
@@ -46,7 +46,7 @@ test("a delete event has only its key and revision; previous versions come on re
   );
 });
 
-test("filters leave out puts or deletes, and call nobody when nothing is left", () => {
+test("filters omit puts or deletes, and the sink is not called if no events remain", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const noPut = new Client();
@@ -62,7 +62,7 @@ test("filters leave out puts or deletes, and call nobody when nothing is left", 
   assert.deepEqual(noDelete.seen, ["put a@2"]);
 });
 
-test("an old start revision is replayed; a future one hears nothing from before", () => {
+test("a past start revision replays the history; a future start revision skips earlier changes", () => {
   const history = new History();
   let woken = 0;
   const hub = new WatchHub(history, () => {
@@ -90,7 +90,7 @@ test("an old start revision is replayed; a future one hears nothing from before"
   assert.equal(woken, 1);
 });
 
-test("a watcher made between a change and its publication starts behind that change", () => {
+test("a watcher created between a change and its publication starts after that change by default", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const now = new Client();
@@ -104,7 +104,7 @@ test("a watcher made between a change and its publication starts behind that cha
   assert.deepEqual(there.seen, ["put a@2", "put a@3"]);
 });
 
-test("who starts below the compacted revision is told so; at it the changes are still there", () => {
+test("a watcher starting below the compacted revision is notified; one starting at it receives its changes", () => {
   const history = new History();
   for (let n = 0; n < 8; n++) history.change("a");
   history.compactRevision = 5;
@@ -122,7 +122,7 @@ test("who starts below the compacted revision is told so; at it the changes are 
   assert.equal(hub.size, 1);
 });
 
-test("a compaction ends whoever lags behind it or is paused behind it, nobody else", () => {
+test("a compaction ends a paused watcher whose next revision it removes, and leaves other watchers running", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const paused = new Client(1);
@@ -150,7 +150,7 @@ test("a compaction ends whoever lags behind it or is paused behind it, nobody el
   assert.equal(hub.size, 1);
 });
 
-test("if a compaction comes before the publication of what it removes, watchers are told, not silently skipped", () => {
+test("if unpublished changes are compacted, watchers that need them are notified instead of skipping them", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const now = new Client();
@@ -166,7 +166,7 @@ test("if a compaction comes before the publication of what it removes, watchers 
   assert.deepEqual(future.seen, ["put a@5", "put a@6"]);
 });
 
-test("a sink may cancel itself, others, and start new watchers", () => {
+test("a sink may cancel its own watcher, cancel other watchers and start new ones", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const late = new Client();
@@ -195,7 +195,7 @@ test("a sink may cancel itself, others, and start new watchers", () => {
   assert.equal(hub.size, 1);
 });
 
-test("a sink that reads the hub back into itself is stopped", () => {
+test("calling publish from a sink throws", () => {
   const history = new History();
   const hub = new WatchHub(history);
   hub.watch(request("a"), {
@@ -211,14 +211,14 @@ test("a sink that reads the hub back into itself is stopped", () => {
   assert.throws(() => hub.publish(), /sink called publish/);
 });
 
-test("an empty range is refused by name", () => {
+test("an empty range is rejected with etcd's error message", () => {
   const hub = new WatchHub(new History());
   assert.throws(() => hub.watch(request("b", "a"), new Client()), { message: "mvcc: watcher range is empty" });
   assert.throws(() => hub.watch(request("b", "b"), new Client()), { message: "mvcc: watcher range is empty" });
   assert.equal(hub.size, 0);
 });
 
-test("a put among a million watchers looks at a few dozen places", () => {
+test("with a million watchers, a put needs only a few dozen index lookups", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const silent: WatchSink = {
@@ -242,7 +242,7 @@ test("a put among a million watchers looks at a few dozen places", () => {
   assert.ok(hub.counters.lookups < 10 * 60, `${hub.counters.lookups} lookups for 10 puts`);
 });
 
-test("watchers that lag together share one reading of the history", () => {
+test("lagging watchers share one scan of the history", () => {
   const history = new History();
   for (let n = 0; n < 1_000; n++) history.change("a");
   const hub = new WatchHub(history);
@@ -251,7 +251,7 @@ test("watchers that lag together share one reading of the history", () => {
   assert.ok(hub.counters.changes <= 2_000, `${hub.counters.changes} changes read for 1000 watchers`);
 });
 
-test("catching up is cut into slices, and a newcomer does not wait for one that has far to go", () => {
+test("catchUp does bounded work, and a watcher that is slightly behind does not wait for one that is far behind", () => {
   const history = new History();
   for (let n = 0; n < 20_000; n++) history.change(n % 2 === 0 ? "a" : "b");
   const hub = new WatchHub(history);
@@ -265,7 +265,7 @@ test("catching up is cut into slices, and a newcomer does not wait for one that 
   assert.equal(far.synced, false);
 });
 
-test("who lags does not pay for all others that watch the same key, and neither does the member", () => {
+test("the cost of a catchUp call does not grow with the number of synced watchers on the same key", () => {
   const history = new History();
   for (let n = 0; n < 1_000; n++) history.change("a");
   const hub = new WatchHub(history);

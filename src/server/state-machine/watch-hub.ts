@@ -1,17 +1,20 @@
 /**
- * Tells watchers what changed, each from its own revision on, in order, without gap or repetition.
+ * Delivers changes to watchers, each from its own start revision, in order and without gaps or duplicates.
  *
  *      compacted │        history         │ published
  *     ───────────┼────────────────────────┼──────────▶ revision
  *                │   ● lagging ●          │● synced        ● future
  *                │   └─ catchUp ──────────▶└─ publish ─────▶
  *
- * Watchers at the same revision form a cohort. `publish` moves the synced cohort over the newest changes; `catchUp`
- * moves lagging ones through the history in slices, in turn, and takes along every cohort it comes by. A watcher whose
- * sink says "no more" leaves its cohort and keeps nothing but its next revision, so a slow client costs no memory; the
- * history is its queue. When that is compacted away, it is told so, and is over.
+ * Watchers at the same revision form a cohort. `publish` advances the synced cohort over the newest changes. `catchUp`
+ * advances the lagging cohorts through the history, round-robin and in bounded passes, merging any that reach the same
+ * revision.
  *
- * The room must not know: who the sinks are, what a stream is, what time it is.
+ * When a sink applies backpressure, its watcher leaves the cohort and keeps only its next revision. No events are
+ * buffered for a slow client; they are read from the history later. If that history is compacted first, the sink is
+ * notified and the watcher ends.
+ *
+ * This module must not depend on sink implementations, streams or time.
  */
 import { assert, GrpcStatus, QuorateError } from "../../errors.ts";
 import type { WatchEvent } from "../../shared/wire/kv.ts";
@@ -20,32 +23,35 @@ import type { Watcher, WatchRequest, WatchSink } from "./watch.ts";
 import { Cohort, type WatcherOwner, WatcherState } from "./watch-cohort.ts";
 import { isEmptyRange, isWatched, WatchIndex } from "./watch-index.ts";
 
-/** Counted since the start. */
+/** Cumulative counters since the hub was created. */
 export interface WatchCounters {
   /** Changes read from the history, once for each pass over them. */
   changes: number;
-  /** Places looked at to find the watchers of those changes. */
+  /** Index nodes or watchers examined to find the watchers of those changes. */
   lookups: number;
-  /** Events handed to sinks. */
+  /** Events delivered to sinks. */
   events: number;
 }
 
-/** The work (changes visited and events found) in one pass, so that what it gathers is bounded. */
+/** Work limits (changes visited plus events collected) for one pass. They bound the number of buffered events. */
 const MAX_PUBLISH_PASS_WORK = 100_000;
 const MAX_CATCH_UP_PASS_WORK = 1_000;
-/** So few that lag are looked at one by one: of a key with 100,000 watchers, the index would name all. */
+/**
+ * A lagging cohort up to this size is scanned directly, because the index would return every watcher of the key,
+ * possibly 100,000.
+ */
 const MAX_SCANNED_COHORT_SIZE = 64;
-/** Watchers of a changed key that are not in the pass cost as much as one event. */
+/** Skipping this many matching watchers of other cohorts counts as the same work as one event. */
 const SKIPPED_WATCHERS_PER_EVENT = 64;
 
 export class WatchHub {
   #source: HistorySource;
   readonly #wake: () => void;
   readonly #index = new WatchIndex<WatcherState>();
-  /** Everything up to here was published. */
+  /** The last published revision. */
   #published: number;
   #synced: Cohort;
-  /** By next revision; served in the order of the map. */
+  /** Lagging cohorts by next revision. They are served in insertion order. */
   readonly #lagging = new Map<number, Cohort>();
   readonly #future = new Map<number, Cohort>();
   readonly #paused = new Set<WatcherState>();
@@ -55,7 +61,7 @@ export class WatchHub {
   readonly #owner: WatcherOwner;
   readonly counters: WatchCounters = { changes: 0, lookups: 0, events: 0 };
 
-  /** `wake` is called when there is something to catch up with, for whoever calls `catchUp`. */
+  /** @param wake called when a watcher starts to lag, so that the owner can schedule `catchUp` */
   constructor(source: HistorySource, wake: () => void = () => undefined) {
     this.#source = source;
     this.#wake = wake;
@@ -71,7 +77,7 @@ export class WatchHub {
     };
   }
 
-  /** Watchers that are neither cancelled nor told that they are compacted. */
+  /** The number of watchers that have not been cancelled or ended by a compaction. */
   get size(): number {
     return this.#size;
   }
@@ -83,15 +89,15 @@ export class WatchHub {
     return count;
   }
 
-  /** Something lags: `catchUp` has work. */
+  /** True if a cohort is lagging, so `catchUp` should be called. */
   get hasWork(): boolean {
     return this.#lagging.size > 0;
   }
 
   /**
-   * Starts a watcher. It is told of nothing before this returns; a start below the compacted revision is answered by
-   * the next `catchUp`.
-   * @throws QuorateError if no key can be in the range.
+   * Starts a watcher. The sink is never called before this method returns. If the start revision is compacted, a later
+   * `catchUp` reports that.
+   * @throws QuorateError if the range is empty
    */
   watch(request: WatchRequest, sink: WatchSink): Watcher {
     if (isEmptyRange(request)) {
@@ -106,8 +112,8 @@ export class WatchHub {
   }
 
   /**
-   * Tells watchers of all changes since the last call. Called once per applied batch, and before a compaction is applied
-   * to the source: a synced watcher can then never be overtaken by it.
+   * Delivers all changes since the last call to the synced watchers. Call it once per applied batch, and before
+   * applying a compaction to the source, so that a compaction never ends a synced watcher.
    */
   publish(): void {
     while (this.#published < this.#source.revision) {
@@ -121,9 +127,9 @@ export class WatchHub {
   }
 
   /**
-   * Replays history to watchers that lag, at most about `maxChanges` changes visited and events told (but whole
-   * revisions), in turn between them.
-   * @returns true if there is more to do.
+   * Replays history to lagging cohorts, round-robin. Stops after about `maxChanges` units of work (changes visited plus
+   * events delivered), but never splits a revision.
+   * @returns true if any cohort is still lagging
    */
   catchUp(maxChanges: number): boolean {
     let work = 0;
@@ -144,7 +150,7 @@ export class WatchHub {
     return this.#lagging.size > 0;
   }
 
-  /** Called after a compaction: ends whoever needs what is gone. */
+  /** Called after a compaction. Ends the lagging and paused watchers whose next revision has been compacted. */
   compacted(): void {
     const compactRevision = this.#source.compactRevision;
     for (const [next, cohort] of this.#lagging) {
@@ -159,7 +165,10 @@ export class WatchHub {
     }
   }
 
-  /** After a snapshot was installed: everyone goes on from its own next revision in the new source, or is over. */
+  /**
+   * Switches to a new source after a snapshot is installed. Each watcher continues from its next revision, or ends if
+   * that revision is compacted.
+   */
   replaceSource(source: HistorySource): void {
     assert(!this.#isInPass, "the source of a watch hub was replaced while it was being read");
     this.#source = source;
@@ -167,7 +176,7 @@ export class WatchHub {
     this.compacted();
   }
 
-  /** The present is at `revision` now, and nobody has been told of what lies between. */
+  /** Sets the published revision without delivering the skipped changes, and reclassifies every cohort accordingly. */
   #skipTo(revision: number): void {
     const cohorts = [this.#synced, ...this.#lagging.values(), ...this.#future.values()];
     this.#lagging.clear();
@@ -177,7 +186,7 @@ export class WatchHub {
     for (const cohort of cohorts) this.#registerCohort(cohort);
   }
 
-  /** Puts a watcher without cohort where its next revision belongs. */
+  /** Adds a watcher that has no cohort to the cohort for its next revision, creating the cohort if necessary. */
   #assignCohort(watcher: WatcherState): void {
     const next = watcher.ownNextRevision;
     const existing = next === this.#published + 1 ? this.#synced : this.#cohortsFor(next).get(next);
@@ -190,7 +199,7 @@ export class WatchHub {
     this.#registerCohort(cohort);
   }
 
-  /** Puts a cohort where its next revision belongs, joining it with one that is there. */
+  /** Registers a cohort as synced, lagging or future, and merges it with any cohort at the same revision. */
   #registerCohort(cohort: Cohort): void {
     const next = cohort.nextRevision;
     if (next === this.#published + 1) {
@@ -209,8 +218,8 @@ export class WatchHub {
   }
 
   /**
-   * Moves a cohort over the changes up to revision `upTo`, or as far as `maxWork` goes (at least one revision), takes
-   * along the cohorts it comes by, and tells its members. Returns the work done.
+   * Advances a cohort to revision `upTo`, or until `maxWork` is used up, but by at least one revision. Merges the
+   * cohorts that it reaches, and delivers the collected events. Returns the amount of work done.
    */
   #runPass(start: Cohort, upTo: number, maxWork: number): number {
     assert(!this.#isInPass, "a watch sink called publish or catchUp");
@@ -293,7 +302,7 @@ export class WatchHub {
     for (const watcher of touched) {
       const events = watcher.pending ?? [];
       watcher.pending = null;
-      // Another sink may have cancelled it meanwhile.
+      // Another watcher's sink may have cancelled this watcher during the loop.
       if (watcher.cohort === null) continue;
       this.counters.events += events.length;
       if (watcher.sink.events(watcher, events, revision, watcher.fanOut) || watcher.cohort === null) continue;
@@ -322,7 +331,7 @@ export class WatchHub {
   }
 }
 
-/** The event of a change, made once for all of its watchers, and only in the shape that one of them wants. */
+/** Lazily builds the event for a change, with or without `prevKv`, so that all watchers share it. */
 class ChangeEvents {
   readonly record: KeyRecord;
   readonly #source: HistorySource;
@@ -341,8 +350,8 @@ class ChangeEvents {
 
   get withPrevious(): WatchEvent {
     if (this.#withPrevious === null) {
-      // The version before a change at the compacted revision is gone, also where it happens to be in memory still:
-      // what a client sees must not depend on how far a member has swept.
+      // A change at the compacted revision has no previous version, even if that version is still in memory. Events
+      // must not depend on how far a member has swept.
       const compacted = this.record.modRevision <= this.#source.compactRevision;
       const prevKv = compacted ? null : this.#source.previous(this.record);
       this.#withPrevious = prevKv === null ? this.plain : { ...this.plain, prevKv };

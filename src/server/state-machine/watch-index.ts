@@ -1,12 +1,12 @@
 /**
- * Who watches a key: a map for single keys, an interval tree for ranges. A change finds its watchers without looking
- * at the others, however many there are.
+ * Indexes watchers by key, using a map for single keys and an interval tree for ranges. Finding the watchers of a
+ * change does not scan unrelated watchers.
  */
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { addToGroup, forEachInGroup, type Group, groupHas, removeFromGroup } from "./interval-group.ts";
 import { type IntervalEnd, IntervalTree } from "./interval-tree.ts";
 
-/** What is watched, as in a `RangeRequest`: `rangeEnd` "" is just `key`, "\0" all keys from `key` on. */
+/** A watched range, as in `RangeRequest`. A `rangeEnd` of "" means only `key`, and "\0" means all keys >= `key`. */
 export interface WatchedRange {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
@@ -32,7 +32,7 @@ export class WatchIndex<T extends object> {
     else this.#ranges.insert(range.key, endOf(range), watcher);
   }
 
-  /** False if it was not there. */
+  /** Removes a watcher. Returns false if it was not in the index. */
   remove(range: WatchedRange, watcher: T): boolean {
     if (range.rangeEnd !== "") return this.#ranges.remove(range.key, endOf(range), watcher);
     const group = this.#single.get(range.key);
@@ -43,7 +43,10 @@ export class WatchIndex<T extends object> {
     return true;
   }
 
-  /** Calls `visit` for each watcher of `key`; the index must not be changed meanwhile. Returns the nodes looked at. */
+  /**
+   * Calls `visit` for each watcher of `key`. The callback must not modify the index. Returns the number of nodes
+   * examined.
+   */
   match(key: ByteString, visit: (watcher: T) => void): number {
     // Even an empty Map hashes the key.
     const group = this.#single.size === 0 ? undefined : this.#single.get(key);

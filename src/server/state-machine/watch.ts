@@ -1,38 +1,45 @@
-/** A watch as those see it who ask for it: the request, where its news go, and how to steer it. */
+/**
+ * The interfaces for callers of `WatchHub`: the request, the sink that receives events, and the handle that controls a
+ * watcher.
+ */
 import type { ByteString, WatchEvent } from "../../shared/wire/kv.ts";
 
 export interface WatchRequest {
   readonly key: ByteString;
-  /** "": just `key`; "\0": all keys from `key` on; else up to but without it. */
+  /** The exclusive end of the range. "" means only `key`, and "\0" means all keys >= `key`. */
   readonly rangeEnd: ByteString;
-  /** The first revision of interest; 0: from now on. */
+  /** The first revision to deliver; 0 starts after the current revision. */
   readonly startRevision: number;
-  /** Events carry the version of the key before, unless it is compacted. */
+  /** If true, events include the key's previous version, unless it is compacted. */
   readonly prevKv: boolean;
   readonly noPut: boolean;
   readonly noDelete: boolean;
 }
 
-/** Where a watcher's news go. Its methods must not throw and must not call `publish` or `catchUp`. */
+/** Receives a watcher's events. Its methods must not throw and must not call `publish` or `catchUp`. */
 export interface WatchSink {
   /**
-   * Whole revisions, in order; all matching changes up to and including `revision` have now been told.
-   * False: taken, but send no more until `watcher.resume()`.
-   * @param fanOut how many watchers get a call that begins with the same change
+   * Receives the events of whole revisions, in order. After this call, all matching changes up to and including
+   * `revision` have been delivered.
+   * @param fanOut the number of watchers whose batch begins with the same change
+   * @returns false to accept these events but pause the watcher until `watcher.resume()` is called
    */
   events(watcher: Watcher, events: readonly WatchEvent[], revision: number, fanOut: number): boolean;
-  /** The history it needs is compacted: it is over. */
+  /** Called when the watcher has ended because the history that it needs was compacted. */
   compacted(watcher: Watcher, compactRevision: number): void;
 }
 
 export interface Watcher {
   readonly request: WatchRequest;
-  /** The first revision it has not been told of (or will be: the start, if that is in the future). */
+  /**
+   * The first revision that has not been delivered. For a watcher that starts in the future, this is its start
+   * revision.
+   */
   readonly nextRevision: number;
-  /** It has been told everything up to the source's revision. */
+  /** True if all changes up to the source's current revision have been delivered. */
   readonly synced: boolean;
-  /** Goes on after its sink said no more. */
+  /** Resumes delivery after the sink's `events` returned false. */
   resume(): void;
-  /** Ends it; the sink is not called again. */
+  /** Cancels the watcher. The sink is not called again. */
   cancel(): void;
 }

@@ -7,11 +7,11 @@ import { Keyspace, KeyspaceLoader } from "../keyspace.ts";
 import { Access, type AuthChange, AuthOperation as Op } from "./change.ts";
 import { authorize } from "./permit.ts";
 
-/** A keyspace with users, and what became of commands. */
+/** Wraps a keyspace, and applies commands on behalf of given users. */
 class AuthFixture {
   keyspace = new Keyspace();
 
-  /** "ok", or the code of the error. */
+  /** Applies a command as `principal`. Returns "ok" or the error code. */
   apply(principal: Principal, command: Command): string {
     const result = this.keyspace.apply(signed(principal, encodeCommand(command)));
     return result.type === "error" ? result.error.code : "ok";
@@ -21,7 +21,10 @@ class AuthFixture {
     return this.apply(principal, { type: "auth", change });
   }
 
-  /** ann reads a/ and writes a/1; ben writes b; root is root. */
+  /**
+   * Enables authentication with three users: ann can read the prefix a/ and write a/1, ben can read and write b, and
+   * root has the root role.
+   */
   static enabled(): AuthFixture {
     const fixture = new AuthFixture();
     const changes: readonly AuthChange[] = [
@@ -56,7 +59,7 @@ const read = (key: string, rangeEnd = ""): Command => ({
   request: { compare: [], success: [{ type: "range", request: rangeRequest(key, { rangeEnd }) }], failure: [] },
 });
 
-test("each may do what its roles together allow, and a command says for whom it is", () => {
+test("a command is authorized against the combined roles of the user that it names", () => {
   const fixture = AuthFixture.enabled();
   const cases: readonly (readonly [Principal, Command, string])[] = [
     ["ann", put("a/1"), "ok"],
@@ -86,7 +89,7 @@ test("each may do what its roles together allow, and a command says for whom it 
   }
 });
 
-test("what an answer tells must be readable, and what a transaction might do must be allowed", () => {
+test("comparisons and prevKv require read permission, and all branches of a transaction must be permitted", () => {
   const fixture = AuthFixture.enabled();
   const txn = (parts: object): Command => ({
     type: "txn",
@@ -110,7 +113,7 @@ test("what an answer tells must be readable, and what a transaction might do mus
   assert.equal(fixture.apply("ann", put("a/1", { prevKv: true })), "PERMISSION_DENIED");
 });
 
-test("a lease with keys of others is theirs, too", () => {
+test("revoking a lease or attaching a key to it requires write permission on all of its keys", () => {
   const fixture = AuthFixture.enabled();
   assert.equal(fixture.apply("ann", { type: "leaseGrant", id: 7n, ttl: 60 }), "ok");
   assert.equal(fixture.apply("ann", put("a/1", { lease: 7n })), "ok");
@@ -121,7 +124,7 @@ test("a lease with keys of others is theirs, too", () => {
   assert.equal(fixture.apply(CLUSTER, { type: "leaseRevoke", id: 7n }), "ok");
 });
 
-test("a transaction looks once at the keys of a lease, however many it puts on it", () => {
+test("a transaction checks a lease's keys only once, however many keys it attaches", () => {
   const { keyspace } = AuthFixture.enabled();
   const { request } = put("a/1", { lease: 7n }) as Extract<Command, { type: "put" }>;
   const success = Array.from({ length: 128 }, () => ({ type: "put", request }) as const);
@@ -131,7 +134,7 @@ test("a transaction looks once at the keys of a lease, however many it puts on i
   assert.equal(keysCalls, 1);
 });
 
-test("what cannot be is refused as by etcd, and root cannot lock itself out", () => {
+test("invalid auth changes are rejected with etcd's errors, and root cannot lock itself out", () => {
   const empty = new AuthFixture();
   assert.equal(empty.change({ operation: Op.enable, secret: "s" }), "ROOT_USER_NOT_EXIST");
   empty.change({ operation: Op.userAdd, user: "root" });
@@ -165,7 +168,7 @@ test("what cannot be is refused as by etcd, and root cannot lock itself out", ()
   assert.equal(fixture.apply("ann", put("a/1")), "PERMISSION_DENIED");
 });
 
-test("a snapshot has all of it, and the same command means the same behind it", () => {
+test("a snapshot preserves users, roles and permissions, and they are enforced after loading", () => {
   const fixture = AuthFixture.enabled();
   const loader = new KeyspaceLoader();
   for (const chunk of fixture.keyspace.freeze().chunks(1_000)) loader.push(chunk);
@@ -187,7 +190,7 @@ test("a snapshot has all of it, and the same command means the same behind it", 
   assert.equal(copy.apply("ann", put("b")), "PERMISSION_DENIED");
 });
 
-test("a signature says who, whatever the name, and leaves the command as it is", () => {
+test("a command signed with an arbitrary user name is decoded and authorized as that user", () => {
   fc.assert(
     fc.property(fc.string({ unit: "grapheme", maxLength: 40 }), fc.boolean(), (name, isEnabled) => {
       const fixture = isEnabled ? AuthFixture.enabled() : new AuthFixture();
@@ -199,7 +202,7 @@ test("a signature says who, whatever the name, and leaves the command as it is",
   );
 });
 
-test("no name is taken for another that looks the same", () => {
+test("look-alike user names are not confused with root or the cluster", () => {
   const fixture = AuthFixture.enabled();
   for (const name of ["\ufeff", "\ufeffroot", "root\0", "Root"]) {
     assert.equal(fixture.change({ operation: Op.userAdd, user: name }), "ok");

@@ -1,16 +1,19 @@
 /**
- * Users, their roles, and what roles may do: etcd's model. It is off until somebody enables it, and then every command of a
- * client says for whom it is (`../command.ts`, `signed`), so that it is judged by the state that it meets in the log.
+ * Users, roles and permissions, following etcd's model. Authentication is disabled by default. Once it is enabled,
+ * every client command carries its user's name (`signed` in `../command.ts`), so permissions are checked against the
+ * state at the command's position in the log.
  *
- * Must not know how a password is hashed, nor how a token is made.
+ * This module must not depend on how passwords are hashed or how tokens are issued.
  */
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import { Access, type AuthChange, AuthOperation } from "./change.ts";
 import { Grants, type Permission } from "./grants.ts";
 
-/** The user and the role that may do everything. */
+/** The name of both the superuser and the superuser role. */
 export const ROOT = "root";
-/** Each command of a user has the name, whose length has 16 bits there (`signed`). */
+/**
+ * The maximum length of a user name. Every command of a user carries the name, with a 16-bit length prefix (`signed`).
+ */
 export const MAX_USER_NAME_LENGTH = 1_024;
 const FULL_ACCESS: Permission = { access: Access.readWrite, key: "", rangeEnd: "\0" };
 
@@ -20,30 +23,30 @@ export function isUserName(name: unknown): name is string {
 }
 
 interface User {
-  /** Hashed; empty: nobody can log in as this user. */
+  /** The password hash. If it is empty, the user cannot log in with a password. */
   readonly password: string;
-  /** Sorted. */
+  /** Role names, sorted. */
   readonly roles: readonly string[];
 }
 
-/** What everybody may ask. Names are sorted. */
+/** A read-only view of the users and roles. Lists of names are sorted. */
 export interface AuthRegistry {
   readonly isEnabled: boolean;
-  /** Grows with each change. */
+  /** Incremented by each change to users or roles, and when authentication is disabled. */
   readonly revision: number;
-  /** What tokens are signed with; another one each time it is enabled. */
+  /** The token signing secret. It is replaced each time authentication is enabled. */
   readonly secret: string;
   users(): string[];
   roles(): string[];
-  /** Null: there is no such user. */
+  /** Returns the user's password hash, or null if the user does not exist. */
   passwordOf(user: string): string | null;
-  /** @throws QuorateError */
+  /** @throws QuorateError if the user does not exist */
   rolesOf(user: string): readonly string[];
-  /** @throws QuorateError */
+  /** @throws QuorateError if the role does not exist */
   permissionsOf(role: string): readonly Permission[];
   isRoot(user: string): boolean;
   grantsOf(user: string): Grants;
-  /** What makes all this of an empty one, which then stands at `revision`. */
+  /** Returns changes that rebuild this state from an empty one. `revision` must be restored separately. */
   changes(): AuthChange[];
 }
 
@@ -53,7 +56,7 @@ export class Auth implements AuthRegistry {
   secret = "";
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, readonly Permission[]>();
-  /** Of users that were asked for since the last change. */
+  /** Caches each user's grants. Cleared whenever `revision` changes. */
   readonly #grants = new Map<string, Grants>();
 
   users(): string[] {
@@ -87,12 +90,12 @@ export class Auth implements AuthRegistry {
     const roles = this.#users.get(user)?.roles ?? [];
     const permissions = roles.flatMap((role) => (role === ROOT ? [FULL_ACCESS] : (this.#roles.get(role) ?? [])));
     const grants = new Grants(permissions);
-    // Tokens and certificates can name any number of unknown users.
+    // Do not cache unknown users, because tokens and certificates can name any number of them.
     if (this.#users.has(user)) this.#grants.set(user, grants);
     return grants;
   }
 
-  /** @throws QuorateError if it cannot be done; then nothing was */
+  /** @throws QuorateError if the change is invalid, in which case the state is unchanged */
   apply(change: AuthChange): void {
     if (!this.#change(change)) return;
     this.revision += 1;
@@ -115,7 +118,7 @@ export class Auth implements AuthRegistry {
     return changes;
   }
 
-  /** False: everybody has the rights it had. */
+  /** Applies a change. Returns true if the auth revision must be incremented. */
   #change({ operation, user = "", role = "", secret = "", ...permission }: AuthChange): boolean {
     switch (operation) {
       case AuthOperation.enable:
@@ -124,7 +127,7 @@ export class Auth implements AuthRegistry {
         if (!this.isRoot(ROOT)) throw etcdErrors.rootRoleNotExist();
         this.isEnabled = true;
         this.secret = secret;
-        // Nobody's rights change by it; and so it is in etcd.
+        // As in etcd, enabling does not increment the revision, because no user's permissions change.
         return false;
       case AuthOperation.disable:
         if (!this.isEnabled) return false;
@@ -141,7 +144,7 @@ export class Auth implements AuthRegistry {
         this.#user(user);
         return this.#users.delete(user);
       case AuthOperation.userChangePassword:
-        // Who was added without one stays without.
+        // A user created without a password cannot be given one.
         if (this.#user(user).password === "") return false;
         this.#users.set(user, { ...this.#user(user), password: secret });
         return true;
@@ -199,7 +202,7 @@ export class Auth implements AuthRegistry {
     this.#users.set(user, { ...this.#user(user), roles });
   }
 
-  /** Somebody must be able to change all this. */
+  /** Rejects removing the root user or role while authentication is enabled, which would lock out the administrator. */
   #protectRoot(name: string): void {
     if (this.isEnabled && name === ROOT) throw etcdErrors.invalidAuthManagement();
   }

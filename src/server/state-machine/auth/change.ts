@@ -1,5 +1,6 @@
 /**
- * A change of who may do what, as the log and snapshots have it: a protobuf message, so that fields can be added.
+ * A change to users, roles or permissions, as stored in the log and in snapshots. It is a protobuf message, so that
+ * fields can be added.
  *
  *     { 1 operation, 2 user, 3 role, 4 secret, 5 access, 6 key, 7 range end }
  */
@@ -7,7 +8,7 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Reader } from "../../../shared/wire/reader.ts";
 import type { Writer } from "../../../shared/wire/writer.ts";
 
-/** Part of the disk format. */
+/** These values are part of the disk format. */
 export const AuthOperation = {
   enable: 1,
   disable: 2,
@@ -27,20 +28,22 @@ export type AuthOperation = (typeof AuthOperation)[keyof typeof AuthOperation];
 export const Access = { read: 0, write: 1, readWrite: 2 } as const;
 export type Access = (typeof Access)[keyof typeof Access];
 
-/** Fields that an operation does not have are empty. */
+/** One auth change. Fields that the operation does not use are omitted or empty. */
 export interface AuthChange {
   readonly operation: AuthOperation;
   readonly user?: string;
   readonly role?: string;
-  /** A user's hashed password, without which nobody can log in as it; or what tokens are signed with from now on. */
+  /**
+   * For user operations, the password hash (empty disables password login). For `enable`, the new token signing secret.
+   */
   readonly secret?: string;
   readonly access?: Access;
   readonly key?: ByteString;
-  /** As in a range request: empty for one key, "\0" for all from `key` on. */
+  /** As in a range request: empty for a single key, "\0" for all keys >= `key`. */
   readonly rangeEnd?: ByteString;
 }
 
-/** The same users and roles with another secret, which ends every token that was issued before. */
+/** Returns the same users and roles with a new signing secret, which invalidates all previously issued tokens. */
 export function withSecret<State extends { readonly changes: readonly AuthChange[] }>(
   state: State,
   secret: string,
@@ -71,7 +74,9 @@ export function writeAuthChange(w: Writer, change: AuthChange): void {
   w.tag(0x08);
 }
 
-/** Null: a later version wrote it, which knows more operations. */
+/**
+ * Decodes a change. Returns null if its operation or access type is unknown, which means that a newer version wrote it.
+ */
 export function readAuthChange(r: Reader, end: number): AuthChange | null {
   const change = { operation: 0, user: "", role: "", secret: "", access: 0, key: "", rangeEnd: "" };
   while (r.position < end) {

@@ -3,15 +3,15 @@ import { KeyIntervals } from "../key-intervals.ts";
 import { upperBound } from "../range.ts";
 import { Access } from "./change.ts";
 
-/** What a role may do with some keys. */
+/** A role's access to a key or key range. */
 export interface Permission {
   readonly access: Access;
   readonly key: ByteString;
-  /** As in a range request. */
+  /** The end of the range, with the same meaning as in a range request. */
   readonly rangeEnd: ByteString;
 }
 
-/** All that a user's roles let it do. A range may be read if several permissions together have all of it. */
+/** The combined permissions of a user's roles. A range is accessible if the union of the permissions covers it. */
 export class Grants {
   readonly #read = new KeyIntervals();
   readonly #write = new KeyIntervals();

@@ -1,7 +1,7 @@
 /**
- * Whether a command may be carried out for whom it is. As in etcd: writing a key needs its write permission, and whatever else
- * an answer tells (a previous value, a comparison) needs permission to read it. A lease is as its keys: who may not write
- * them can neither revoke it nor put more keys on it.
+ * Authorizes a command for the user that issued it. As in etcd, writing a key requires write permission, and anything
+ * that the response reveals (a previous value, a comparison) requires read permission. Revoking a lease or attaching
+ * keys to it requires write permission on every key already attached.
  */
 
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
@@ -11,7 +11,7 @@ import type { LeaseRegistry } from "../leases.ts";
 import type { AuthRegistry } from "./auth.ts";
 import type { Grants } from "./grants.ts";
 
-/** @throws QuorateError if it may not */
+/** @throws QuorateError if the principal is missing or is not permitted to run the command */
 export function authorize(auth: AuthRegistry, leases: LeaseRegistry, principal: Principal, command: Command): void {
   if (!auth.isEnabled || principal === CLUSTER) return;
   if (principal === null) throw etcdErrors.userEmpty();
@@ -37,11 +37,11 @@ export function authorize(auth: AuthRegistry, leases: LeaseRegistry, principal: 
   }
 }
 
-/** What one user may do. Each throws if it may not. */
+/** Checks operations against one user's grants. Each method throws if permission is denied. */
 class PermissionChecker {
   readonly #grants: Grants;
   readonly #leases: LeaseRegistry;
-  /** Looked at already: one may have very many keys, and a transaction put as many on it. */
+  /** Leases that have passed the check. A lease may have many keys, and one transaction may attach many more. */
   readonly #checkedLeases = new Set<LeaseId>([0n]);
 
   constructor(grants: Grants, leases: LeaseRegistry) {

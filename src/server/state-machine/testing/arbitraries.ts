@@ -1,4 +1,4 @@
-/** Random requests and commands on few keys, so that they meet. For property tests. */
+/** Generators of random requests and commands for property tests. They use few keys, so that operations overlap. */
 import fc from "fast-check";
 import type {
   Compare,
@@ -11,7 +11,7 @@ import type {
 import type { Command } from "../command.ts";
 
 const key: fc.Arbitrary<string> = fc.constantFrom("a", "aa", "b", "b\0", "c", "d\xff", "e", "\xff");
-/** Also ends that are no keys, below the beginning, and the two special ones. */
+/** Includes range ends that are not keys, ends below the start key, and the special values "" and "\0". */
 const rangeEnd: fc.Arbitrary<string> = fc.oneof(fc.constantFrom("", "", "\0", "z", "\xff\xff"), key);
 const value: fc.Arbitrary<string> = fc.constantFrom("", "x", "y", "longer value", "\xff\0");
 const lease: fc.Arbitrary<bigint> = fc.constantFrom(0n, 0n, 0n, 1n, 2n, -3n, 9_007_199_254_740_993n);
@@ -58,7 +58,7 @@ export const putRequest: fc.Arbitrary<PutRequest> = fc
     lease: put.ignoreLease ? 0n : put.lease,
   }));
 
-/** Mostly of one key, or nothing would be left. */
+/** Most deletes affect a single key; otherwise the keyspace would usually be empty. */
 export const deleteRangeRequest: fc.Arbitrary<DeleteRangeRequest> = fc.record(
   {
     key,
@@ -68,7 +68,7 @@ export const deleteRangeRequest: fc.Arbitrary<DeleteRangeRequest> = fc.record(
   { noNullPrototype: true },
 );
 
-/** Only what belongs to the target travels. */
+/** Only the operand that matches the target is encoded, so the other operands are zeroed. */
 const compare: fc.Arbitrary<Compare> = fc
   .record(
     {
@@ -139,7 +139,7 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
     arbitrary: fc.record(
       {
         type: fc.constant("alarm" as const),
-        // Mostly taken back, or the rest of the run would be refused.
+        // Deactivation is more likely, because an active alarm rejects the writes in the rest of the run.
         action: fc.constantFrom("activate" as const, "deactivate" as const, "deactivate" as const),
         memberId: fc.constantFrom(1n, 0xffffffffffffffffn),
         alarm: fc.constantFrom(0, 1, 1, 1, 2),

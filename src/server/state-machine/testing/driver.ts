@@ -1,4 +1,4 @@
-/** A keyspace with short names for what tests do to it. What fails throws the error that a client would get. */
+/** Test helpers for a keyspace. A failed command throws the error that a client would receive. */
 import type {
   Compare,
   DeleteRangeRequest,
@@ -55,12 +55,12 @@ export function txnOp(request: Partial<TxnRequest>): RequestOp {
   return { type: "txn", request: { ...EMPTY_TXN, ...request } };
 }
 
-/** A record without what clients do not see. */
+/** Returns only the client-visible fields of a record. */
 export function plain({ key, createRevision, modRevision, version, value, lease }: KeyValue): KeyValue {
   return { key, createRevision, modRevision, version, value, lease };
 }
 
-/** The code of what is thrown; "ok" if nothing is. */
+/** Returns the code of the error that `run` throws, or "ok" if it does not throw. */
 export function codeOf(run: () => unknown): string {
   try {
     run();
@@ -70,7 +70,7 @@ export function codeOf(run: () => unknown): string {
   return "ok";
 }
 
-/** Runs an image's hash to its end. */
+/** Computes an image's hash synchronously. */
 export function hashOf(image: KeyspaceImage, revision = 0): KeyspaceHash {
   const slices = image.hash(revision);
   for (;;) {
@@ -79,7 +79,7 @@ export function hashOf(image: KeyspaceImage, revision = 0): KeyspaceHash {
   }
 }
 
-/** All chunks of an image, copied. */
+/** Encodes an image as a snapshot in one buffer. */
 export function bytesOf(image: KeyspaceImage, chunkBytes: number = 1 << 16): Uint8Array {
   const chunks: Uint8Array[] = [];
   for (const chunk of image.chunks(chunkBytes)) chunks.push(new Uint8Array(chunk));
@@ -145,7 +145,7 @@ export class Driver {
     return this.keyspace.range({ ...NO_RANGE, key: "\0", rangeEnd: "\0", ...request });
   }
 
-  /** The keys that a range gives, in its order. */
+  /** Returns the keys of a range, in result order. */
   keys(request: Partial<RangeRequest> = {}): string[] {
     return this.range(request).kvs.map(({ key }) => key);
   }
@@ -155,7 +155,10 @@ export class Driver {
     return kv === undefined ? null : plain(kv);
   }
 
-  /** Changes from a revision on: "key@revision", with "!" for a deletion and the value before, if it can be read. */
+  /**
+   * Formats the changes from a revision onwards as "key@revision". "!" after the key marks a deletion, and "<value"
+   * gives the previous value if it is readable.
+   */
   changesFrom(from: number): string[] {
     const changes: string[] = [];
     this.keyspace.forEachChange(from, (record) => {

@@ -1,6 +1,6 @@
 /**
- * The keyspace once more, as simple as it can be said: a list of all changes ever made, and a search through all of it
- * for each question. What the real one answers must be what this one answers.
+ * A naive reference model of the keyspace. It keeps a list of all changes and scans it for every query. The real
+ * keyspace must return the same results.
  */
 import type {
   Compare,
@@ -20,7 +20,7 @@ export interface Change extends KeyValue {
   readonly deleted: boolean;
 }
 
-/** As the keyspace's, but for errors only the code counts. */
+/** Like `CommandResult`, but an error is reduced to its code. */
 export type ModelResult =
   | { readonly type: "put" | "deleteRange" | "txn"; readonly revision: number; readonly result: unknown }
   | { readonly type: "compact" | "done"; readonly revision: number }
@@ -218,7 +218,7 @@ export class Model {
   }
 
   txn(request: TxnRequest): TxnResult {
-    // The way through, decided before anything is written.
+    // Choose all branches before anything is written.
     const outcomes = new Map<TxnRequest, boolean>();
     const decide = (txn: TxnRequest): void => {
       const succeeded = txn.compare.every((compare) => this.#holds(compare));
@@ -273,7 +273,7 @@ export class Model {
     });
   }
 
-  /** The change of the same key after this one. */
+  /** Returns the next change to the same key, if any. */
   #next(change: Change): Change | undefined {
     return this.changes.find((other, index) => other.key === change.key && index > this.changes.indexOf(change));
   }
@@ -298,7 +298,7 @@ export class Model {
     return sum;
   }
 
-  /** What a watch is told of: changes from a revision on, and the versions before them. */
+  /** Returns the changes that a watch from revision `from` receives, each with its previous version. */
   changesFrom(from: number): { change: KeyValue; deleted: boolean; previous: KeyValue | null }[] {
     return this.changes
       .filter((change) => change.modRevision >= from)

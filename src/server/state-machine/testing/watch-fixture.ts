@@ -1,17 +1,17 @@
-/** What a watch hub stands between: a history that tests write, and clients that hold it to the rules of delivery. */
+/** Fixtures for `WatchHub` tests: a history that the test writes, and a sink that checks the delivery guarantees. */
 import assert from "node:assert/strict";
 import type { KeyValue, WatchEvent } from "../../../shared/wire/kv.ts";
 import type { HistorySource, KeyRecord } from "../record.ts";
 import type { Watcher, WatchRequest, WatchSink } from "../watch.ts";
 
-/** A history that keeps every change for ever, but admits only to what is not compacted. */
+/** A history that retains every change, but fails an assertion if a compacted revision is read. */
 export class History implements HistorySource {
   revision = 1;
   compactRevision = -1;
   readonly all: KeyRecord[] = [];
   readonly #newest = new Map<string, KeyRecord>();
 
-  /** One revision: a put for each key; a delete for each that starts with "-". */
+  /** Adds one revision that puts each key, or deletes it if its name starts with "-". Returns the revision. */
   change(...keys: string[]): number {
     this.revision += 1;
     keys.forEach((name, sub) => {
@@ -56,12 +56,12 @@ export class History implements HistorySource {
   }
 }
 
-/** A sink that checks the rules of delivery as it takes what comes. */
+/** A sink that records events and checks the delivery guarantees. */
 export class Client implements WatchSink {
   readonly received: WatchEvent[] = [];
   readonly calls: { count: number; revision: number }[] = [];
   compactedAt: number | null = null;
-  /** Say "no more" at every n-th call; 0: never. */
+  /** The sink pauses the watcher on every nth call; 0 means never. */
   readonly pauseEvery: number;
   paused = false;
   ended = false;
