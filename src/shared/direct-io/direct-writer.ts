@@ -11,7 +11,10 @@
 import type { DiskFile } from "../../environment.ts";
 
 export const BLOCK_BYTES = 4096;
-/** An append may block its thread if it is this small, and recent ones took less than this on average. */
+/**
+ * An append may block the calling thread if it is within `BLOCKING_BYTES` and recent appends averaged less than
+ * `BLOCKING_MS`.
+ */
 const BLOCKING_BYTES = 16 * 1024;
 const BLOCKING_MS = 1;
 
@@ -60,7 +63,7 @@ export class DirectWriter {
     this.#appendMs += (now() - startedAt - this.#appendMs) / 8;
   }
 
-  /** The file was changed through another descriptor. */
+  /** Forgets the buffered partial block. Call it after the file was changed through another descriptor. */
   invalidate(): void {
     this.#end = 0;
   }
@@ -89,7 +92,7 @@ export class DirectWriter {
     } catch (error) {
       const { code } = error as { code?: unknown };
       if (code === "EINVAL") this.#supported = false;
-      // The write or the sync may have run out of space. Separate calls tell which.
+      // Either the write or the sync may have run out of space. Retrying them as separate calls shows which one failed.
       else if (code !== "ENOSPC" && code !== "EDQUOT") throw error;
       return false;
     }
