@@ -1,9 +1,10 @@
 /**
- * Calls, as services see them: messages in and out, and nothing of sockets, streams or windows.
+ * The interface between the gRPC server and its services. Services exchange messages, and never see sockets, streams or
+ * flow-control windows.
  *
- * A door promises: messages of a call come in order and whole; `onCancel` comes once, whatever the reason, and no
- * message after it; each call is answered at most once, and what is written after its end is dropped. Requests above
- * the size limit never reach a service.
+ * The server guarantees that the messages of a call arrive complete and in order. `onCancel` fires once, however the
+ * call ends, and no message follows it. Each call gets at most one response, and writes after its end are dropped.
+ * Requests above the size limit never reach a service.
  */
 import type { QuorateError } from "../../errors.ts";
 import { type OutgoingMessage, SplitMessage } from "./split-message.ts";
@@ -18,41 +19,45 @@ export interface CallPeer {
   readonly isEncrypted?: boolean;
 }
 
-/** A call under way. */
+/** A call in progress. */
 export interface Call {
-  /** "/etcdserverpb.KV/Put" */
+  /** The method path, for example "/etcdserverpb.KV/Put". */
   readonly path: string;
   /** Absent for calls from the same process. */
   readonly peer?: CallPeer | undefined;
-  /** It comes from the program that runs the member, or from one that shares its data directory. */
+  /** True if the caller is the process that runs the member, or a process that shares its data directory. */
   readonly isLocal?: boolean;
   /** The first value of a request header (lower-case name) as text; null if it was not sent. */
   metadata(name: string): string | null;
-  /** The call is over: answered, given up by the client, past its deadline, or its connection is gone. */
+  /**
+   * True once the call has ended: the response is complete, the client cancelled, the deadline passed or the connection
+   * closed.
+   */
   readonly cancelled: boolean;
-  /** Calls `handle` when that happens; at once, if it has. */
+  /** Calls `handle` when the call ends, or immediately if it has already ended. */
   onCancel(handle: () => void): void;
   /**
-   * Runs what may take long, as to make a large answer, when it is this client's turn and it has read enough of what it was
-   * answered before: often at once. If the call is over meanwhile, `run` is called then, and finds it cancelled.
+   * Runs expensive work, such as building a large response, through the fair queue. `run` is called when this
+   * connection is next in the queue and the client has read enough of its earlier responses, which is often
+   * immediately. If the call ends first, `run` is called at that point, with `cancelled` set.
    */
   scheduleWork(run: () => void): void;
 }
 
-/** Answers a unary call, once: with an error, or with a message. */
+/** Completes a unary call with an error or a response message. Call it once. */
 export type Respond = (error: QuorateError | null, response: Uint8Array) => void;
 
-/** A call whose answer is a stream of messages. */
+/** A call with a streaming response. */
 export interface StreamCall extends Call {
-  /** Queues a message. False: enough is queued; better write again only after `onDrain`. */
+  /** Queues a message. Returns false if the send buffer is full; the caller should then wait for `onDrain`. */
   write(message: Uint8Array): boolean;
   /** Like `write`, on transports that need not join the parts. Use `writeMessage`. */
   writeSplit?(message: SplitMessage): boolean;
   /** False while `write` would return false. */
   readonly writable: boolean;
-  /** Calls `handle` each time when, after a `write` that returned false, there is room again. */
+  /** Calls `handle` whenever the send buffer has space again after a `write` returned false. */
   onDrain(handle: () => void): void;
-  /** Ends the call well, or with an error, once all that was written is out. */
+  /** Ends the call with status OK, or with `error`, after all queued messages have been sent. */
   end(error?: QuorateError): void;
 }
 
@@ -62,12 +67,15 @@ export function writeMessage(call: StreamCall, message: OutgoingMessage): boolea
   return call.writeSplit?.(message) ?? call.write(message.joined());
 }
 
-/** A call with a stream of messages each way. Who serves it asks for its messages before `handle` returns. */
+/**
+ * A bidirectional streaming call. The service must register its `onMessage` handler before the method's `handle`
+ * returns.
+ */
 export interface BidiCall extends StreamCall {
   onMessage(handle: (message: Uint8Array) => void): void;
-  /** The client will send no more. */
+  /** Calls `handle` when the client half-closes the call, after its last message. */
   onEnd(handle: () => void): void;
-  /** Stops and goes on taking messages from the client; those already here may still come. */
+  /** Applies backpressure to the client until `resume`. Messages that are already in flight may still be delivered. */
   pause(): void;
   resume(): void;
 }

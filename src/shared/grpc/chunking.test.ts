@@ -9,7 +9,7 @@ function concat(pieces: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(pieces.flatMap((piece) => [...piece]));
 }
 
-/** A conversation with a little of everything in it. */
+/** Returns the client's bytes for a connection that uses most frame types and call types. */
 function conversation(): Uint8Array {
   const s = new Script();
   return concat([
@@ -32,12 +32,12 @@ function conversation(): Uint8Array {
   ]);
 }
 
-/** What the client has at the end, and what the services saw. */
+/** Returns the responses that the client received and the messages that the services received. */
 function outcome(server: TestServer, client: RawClient): unknown {
   server.clock.runImmediates();
   return {
     responses: [...client.responses.entries()]
-      // Whoever is answered before all of the request has come is told that the rest is not needed: NO_ERROR.
+      // A response that ends before its request is complete is followed by RST_STREAM with NO_ERROR.
       .map(([id, { texts, status, message, reset, isEnded }]) => ({
         id,
         texts,
@@ -64,7 +64,7 @@ function play(chunks: readonly Uint8Array[]): unknown {
 const BYTES = conversation();
 const EXPECTED = play([BYTES]) as { readonly responses: readonly { readonly id: number; readonly texts: string[] }[] };
 
-test("the conversation is answered", () => {
+test("the calls of the scripted connection get the expected responses", () => {
   const texts = Object.fromEntries(EXPECTED.responses.map(({ id, texts: all }) => [id, all]));
   assert.deepEqual(texts[1], ["hello"]);
   assert.deepEqual(texts[3], ["a", "bc", "def"]);
@@ -72,14 +72,14 @@ test("the conversation is answered", () => {
   assert.deepEqual(texts[13], ["last"]);
 });
 
-test("calls are the same wherever their bytes are cut", () => {
+test("the outcome is the same wherever the input is split", () => {
   for (let at = 0; at <= BYTES.length; at++) {
     assert.deepEqual(play([BYTES.slice(0, at), BYTES.slice(at)]), EXPECTED, `cut at ${at}`);
   }
   assert.deepEqual(play(Array.from(BYTES, (byte) => Uint8Array.of(byte))), EXPECTED);
 });
 
-test("calls are the same in random pieces", () => {
+test("the outcome is the same when the input arrives in random chunks", () => {
   fc.assert(
     fc.property(fc.array(fc.nat(BYTES.length), { maxLength: 30, size: "max" }), (cuts) => {
       const sorted = [0, ...cuts.sort((a, b) => a - b), BYTES.length];
@@ -90,7 +90,10 @@ test("calls are the same in random pieces", () => {
   );
 });
 
-/** Whatever came: the door lives, and nothing is left when the client is gone. */
+/**
+ * Asserts that the server still serves another client after this input, and leaks no calls or timers after the sender
+ * disconnects.
+ */
 function assertSurvives(chunks: readonly Uint8Array[]): void {
   const server = new TestServer();
   const bystander = server.connect();
@@ -110,7 +113,7 @@ function assertSurvives(chunks: readonly Uint8Array[]): void {
   assert.equal(server.clock.pending, 0);
 }
 
-test("random bytes behind the preface harm nobody else", () => {
+test("random bytes after the preface do not affect other clients", () => {
   const preface = new Script().preface();
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 100, size: "max" }), { maxLength: 10, size: "max" }), (chunks) => {
@@ -120,7 +123,7 @@ test("random bytes behind the preface harm nobody else", () => {
   );
 });
 
-test("random frames harm nobody else", () => {
+test("random frames do not affect other clients", () => {
   const anyFrame = fc
     .tuple(fc.nat(10), fc.nat(255), fc.constantFrom(0, 1, 3, 5, 2), fc.uint8Array({ maxLength: 40 }))
     .map(([type, flags, stream, payload]) => frame(type, flags, stream, payload));
@@ -134,7 +137,7 @@ test("random frames harm nobody else", () => {
   );
 });
 
-test("a conversation with some bytes changed, left out or doubled harms nobody else", () => {
+test("input with changed, dropped or duplicated bytes does not affect other clients", () => {
   const at = fc.nat(BYTES.length - 1);
   const mutation = fc.oneof(
     fc.tuple(fc.constant("change" as const), at, fc.nat(255)),

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { FairQueue, Flow } from "./fair-queue.ts";
 import { ManualClock } from "./testing/manual-clock.ts";
 
-/** Ends one turn of the event loop at a time, and work takes time on it. */
+/** A clock that runs one event-loop iteration at a time, and on which work can consume time. */
 class IterationClock extends ManualClock {
   #callbacks: (() => void)[] = [];
   #spentMs = 0;
@@ -25,7 +25,7 @@ class IterationClock extends ManualClock {
   }
 }
 
-test("connections take turns, and all together have a slice of each turn of the event loop", () => {
+test("connections are served round-robin, and share one time slice per event-loop iteration", () => {
   const clock = new IterationClock();
   const fairQueue = new FairQueue(clock);
   const log: string[] = [];
@@ -53,7 +53,7 @@ test("connections take turns, and all together have a slice of each turn of the 
   assert.deepEqual(log, ["modest 2"]);
 });
 
-test("work that brings about more of it does not go before that of others", () => {
+test("work added by a running item is queued, and runs in order after that item", () => {
   const clock = new IterationClock();
   const fairQueue = new FairQueue(clock);
   const log: string[] = [];

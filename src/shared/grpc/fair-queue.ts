@@ -1,27 +1,30 @@
 /**
- * Work that may take long, as the making of large answers: connections take turns, with a piece of work each, and all of
- * them have but a slice of each turn of the event loop. Who asks for much at once waits for itself alone; heartbeats, writes
- * and the calls of others come in between.
+ * Fair scheduling of expensive work, such as building large responses. Connections are served round-robin, one work
+ * item at a time, and together get one time slice per event-loop iteration. A client that requests a lot at once delays
+ * only itself: heartbeats, writes and other clients' calls run in between.
  *
- *     flow of a connection    [ piece | piece | piece ]─┐
- *     flow of another one     [ piece ]─────────────────┴▶ one of each in turn, for some milliseconds ─▶ the next turn
- *     flow without room       [ piece | piece ]            waits until its client has read
+ *     flow of connection A    [ item | item | item ]─┐
+ *     flow of connection B    [ item ]───────────────┴▶ round-robin for one slice ─▶ next iteration
+ *     flow over its limit     [ item | item ]           waits until its client has read
  *
- * While little is asked, a piece is run where it comes up, and costs two looks at the clock.
+ * Under light load an item runs immediately, and the only overhead is two clock reads.
  */
 import type { Clock } from "../../environment.ts";
 import { type Linked, LinkedQueue } from "./http2/linked-queue.ts";
 
-/** What all pieces together may take of a turn of the event loop, if none takes longer by itself. */
+/**
+ * The time budget for all work items in one event-loop iteration. A running item is not interrupted, so it may overrun
+ * the budget.
+ */
 const SLICE_MS = 8;
-/** Less is not worth that a turn's end is waited for. */
+/** Below this much spent time, resetting the budget is not worth a callback. */
 const MIN_RESET_MS = 1;
 
 export class FairQueue {
   readonly #clock: Clock;
-  /** Flows that have work and room. */
+  /** Flows that have pending work and are below their limit of unread bytes. */
   readonly #flows = new LinkedQueue<Flow>();
-  /** In this turn, or in some before it that did hardly anything. */
+  /** Time spent since the budget was last reset. It may include earlier iterations that did very little work. */
   #spentMs = 0;
   #isRunning = false;
   #isSliceScheduled = false;
@@ -30,14 +33,17 @@ export class FairQueue {
     this.#clock = clock;
   }
 
-  /** Runs a piece at once, if nobody waits and there is time. */
+  /**
+   * Runs the work immediately if no other work is running or waiting and the slice has time left. Returns true if it
+   * ran.
+   */
   tryRunNow(run: () => void): boolean {
     if (this.#isRunning || this.#spentMs >= SLICE_MS || !this.#flows.isEmpty) return false;
     this.#run(run);
     return true;
   }
 
-  /** The flow's turn will come. */
+  /** Adds the flow to the round-robin queue, unless it is already queued. */
   enqueue(flow: Flow): void {
     if (flow.queue !== null) return;
     this.#flows.push(flow);
@@ -70,7 +76,7 @@ export class FairQueue {
       if (flow === null) return;
       const run = flow.take();
       if (run === null) continue;
-      // Behind the others, before it runs: what it adds to its own flow waits there.
+      // Requeue the flow behind the others before its item runs, so that any work the item adds waits there too.
       if (flow.isReady) this.enqueue(flow);
       this.#run(run);
     }
@@ -78,7 +84,7 @@ export class FairQueue {
   };
 }
 
-/** Work that waits for its turn. */
+/** A unit of work that waits in a flow. */
 export class WorkItem implements Linked<WorkItem> {
   queue: LinkedQueue<WorkItem> | null = null;
   previous: WorkItem | null = null;
@@ -89,7 +95,7 @@ export class WorkItem implements Linked<WorkItem> {
     this.run = run;
   }
 
-  /** Nobody needs it any more. False: it has left already. */
+  /** Removes the item from its flow. Returns false if it was no longer queued. */
   dequeue(): boolean {
     if (this.queue === null) return false;
     this.queue.remove(this);
@@ -97,7 +103,7 @@ export class WorkItem implements Linked<WorkItem> {
   }
 }
 
-/** The work of one connection. */
+/** The pending work of one connection. */
 export class Flow implements Linked<Flow> {
   queue: LinkedQueue<Flow> | null = null;
   previous: Flow | null = null;
@@ -107,23 +113,23 @@ export class Flow implements Linked<Flow> {
   readonly #items = new LinkedQueue<WorkItem>();
   #unreadBytes = 0;
 
-  /** @param aheadBytes of answers that may wait for the client before no further ones are made */
+  /** @param maxUnreadBytes the flow pauses while the client has at least this many response bytes left to read */
   constructor(fairQueue: FairQueue, maxUnreadBytes: number) {
     this.#fairQueue = fairQueue;
     this.#maxUnreadBytes = maxUnreadBytes;
   }
 
-  /** Of answers that were made in their turn, and which the client has not read. */
+  /** Bytes of the responses built through this flow that the client has not read yet. */
   get unreadBytes(): number {
     return this.#unreadBytes;
   }
 
-  /** There is work, and room for what comes of it. */
+  /** True if the flow has pending work and is below its limit of unread bytes. */
   get isReady(): boolean {
     return !this.#items.isEmpty && this.#unreadBytes < this.#maxUnreadBytes;
   }
 
-  /** Runs a piece now, or in its turn: then it is returned. */
+  /** Runs the work immediately and returns null, or queues it and returns the queued item. */
   add(run: () => void): WorkItem | null {
     const hasCapacity = this.#unreadBytes < this.#maxUnreadBytes;
     if (hasCapacity && this.#items.isEmpty && this.#fairQueue.tryRunNow(run)) return null;
@@ -133,17 +139,17 @@ export class Flow implements Linked<Flow> {
     return item;
   }
 
-  /** The next piece; null: there is none now. */
+  /** Removes and returns the next work function, or returns null if the flow is not ready. */
   take(): (() => void) | null {
     return this.isReady ? (this.#items.shift()?.run ?? null) : null;
   }
 
-  /** An answer of so many bytes was made. */
+  /** Records that a response of `bytes` bytes was built. */
   addUnreadBytes(bytes: number): void {
     this.#unreadBytes += bytes;
   }
 
-  /** It is read, or nobody wants it any more. */
+  /** Records that a response was read or discarded, and resumes the flow if it is ready. */
   releaseUnreadBytes(bytes: number): void {
     this.#unreadBytes -= bytes;
     if (this.isReady) this.#fairQueue.enqueue(this);

@@ -15,7 +15,7 @@ import { type CallContext, ServerCall } from "./server-call.ts";
 export type Gunzip = (compressed: Uint8Array, maxBytes: number) => Uint8Array | null;
 
 const COMPRESSED = 1;
-/** The memory of a waiting message, apart from its bytes. */
+/** The memory overhead of a queued message, in addition to its payload. */
 const ENTRY_BYTES = 128;
 
 export class GzipCall extends ServerCall {
@@ -71,7 +71,7 @@ export class GzipCall extends ServerCall {
   #schedule(): void {
     if (this.#isPaused || this.#scheduled !== null) return;
     if (this.#waiting.length === 0) return this.#stream.resume();
-    // A piece that runs immediately may schedule the next one.
+    // A work item that runs immediately may schedule the next one.
     this.#scheduled = this.#stream.flow.add(() => this.#deliverNext()) ?? this.#scheduled;
   }
 

@@ -18,7 +18,10 @@ export interface HttpExchange {
   /** Applies backpressure to the body. Chunks in flight still arrive. */
   pause(): void;
   resume(): void;
-  /** Charges memory to the connection until the exchange closes, or refunds it. False: the connection is over its limit. */
+  /**
+   * Charges memory to the connection until the exchange closes, or refunds it if `bytes` is negative. Returns false if
+   * the connection is over its limit.
+   */
   retain(bytes: number): boolean;
   setHeader(name: string, value: string): void;
   /** Starts the response. Call it once, before `write` or `end`. */
@@ -26,10 +29,10 @@ export interface HttpExchange {
   /** Returns false if the caller should wait for `onDrain`. */
   write(chunk: Uint8Array): boolean;
   end(chunk?: Uint8Array): void;
-  /** Breaks off the response, so that the client sees it as incomplete. */
+  /** Aborts the response, so that the client sees it as incomplete. */
   abort(): void;
   onDrain(handle: () => void): void;
-  /** Calls `handle` once when the exchange closes, or now if it has. */
+  /** Calls `handle` once when the exchange closes, or immediately if it is already closed. */
   onClose(handle: () => void): void;
 }
 

@@ -10,7 +10,9 @@ import type { Stream, StreamConsumer, Trailers } from "./http2/stream.ts";
 import { fieldValue } from "./request-headers.ts";
 
 const NO_TRAILERS: Trailers = { block: null, trailersOnly: null };
-/** Lower than a gRPC stream's, so that thousands of large responses fit in one connection's limit. */
+/**
+ * Lower than the high-water mark of a gRPC stream, so that thousands of large responses fit in one connection's limit.
+ */
 const HIGH_WATER_BYTES = 64 * 1024;
 
 export class Http2Exchange implements HttpExchange, StreamConsumer {
@@ -85,8 +87,9 @@ export class Http2Exchange implements HttpExchange, StreamConsumer {
 
   end(chunk?: Uint8Array): void {
     const stream = this.#stream;
-    // Ending the response during an upload resets the stream, and curl 7 then discards the response. So a body of
-    // known length is read first. One of unknown length may be waiting for the response.
+    // Ending the response during an upload resets the stream, and curl 7 then discards the response. So a body of known
+    // length is read first. A body of unknown length is not awaited, because the client may be waiting for the
+    // response.
     if (
       stream.remainingBodyBytes >= 0 &&
       !stream.remoteEnded &&

@@ -1,8 +1,11 @@
-/** Timers for call deadlines. Almost all are cancelled within milliseconds, so only the survivors get a real timer. */
+/**
+ * Timers for call deadlines. Almost all are cancelled within milliseconds, so only those that last longer get a real
+ * timer.
+ */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { type Linked, LinkedQueue } from "./http2/linked-queue.ts";
 
-/** A timer becomes a real one after at most this time. */
+/** A pending timer gets a real timer after at most this delay. */
 const ARM_AFTER_MS = 100;
 
 class LazyTimer implements Scheduled, Linked<LazyTimer> {

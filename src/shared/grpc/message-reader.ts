@@ -1,25 +1,33 @@
-/** Messages out of the bytes of a stream, wherever these were cut (gRPC over HTTP/2, "Length-Prefixed-Message"). */
+/**
+ * Parses gRPC messages from the bytes of a stream, however they are chunked (gRPC over HTTP/2,
+ * "Length-Prefixed-Message").
+ */
 import { uint32At } from "./http2/frames.ts";
 import { PartialMessage, PREFIX_BYTES } from "./partial-message.ts";
 
-/** Who takes the messages of one direction of a call. */
+/** Receives the messages of one direction of a call. */
 export interface MessageConsumer {
-  /** False: what else comes is nobody's. */
+  /** False if all further input is to be discarded. */
   readonly wantsMessages: boolean;
-  /** Whether a message that begins like this may come; if not, it takes none any more. */
+  /**
+   * Validates the compression flag and length of a message. If it returns false, `wantsMessages` is false from then on.
+   */
   acceptsPrefix(flag: number, length: number): boolean;
-  /** A message that has begun takes so many more bytes of memory, or fewer. Whether it may; if not, it takes none any more. */
+  /**
+   * Adds `bytes`, which may be negative, to the memory used by a partial message. Returns false if that exceeds a
+   * limit, and `wantsMessages` is false from then on.
+   */
   addBufferedBytes(bytes: number): boolean;
-  /** So many bytes of a message have not come. */
+  /** Reports that `bytes` bytes of the current message are still missing. */
   expectBytes(bytes: number): void;
-  /** A whole message. */
+  /** Receives a complete message. */
   consumeMessage(message: Uint8Array): void;
 }
 
 /**
- * Takes those of `bytes` from `from` up to `to`.
- * @param begun what it returned for the bytes before
- * @returns a message that is not whole; null: none has begun, or nobody wants it
+ * Parses `bytes` from `from` up to `to`, and passes each complete message to the consumer.
+ * @param pending the result of the previous call for this stream
+ * @returns the incomplete last message, or null if there is none or the consumer wants no more messages
  */
 export function readMessages(
   consumer: MessageConsumer,
@@ -34,7 +42,7 @@ export function readMessages(
     if (!consumer.wantsMessages) return null;
     if (at < 0) return pending;
   }
-  // Whole ones are not copied.
+  // Messages that lie entirely within the chunk are not copied.
   while (to - at >= PREFIX_BYTES) {
     const length = uint32At(bytes, at + 1);
     const end = at + PREFIX_BYTES + length;
@@ -50,7 +58,10 @@ export function readMessages(
   return consumer.wantsMessages ? partial : null;
 }
 
-/** Adds to a message that has begun. Returns where the next one begins; -1: nowhere here. */
+/**
+ * Appends to a partial message, and delivers it if it is complete. Returns the offset of the next message, or
+ * `INCOMPLETE` if this one is unfinished or was rejected.
+ */
 function continueMessage(
   consumer: MessageConsumer,
   partial: PartialMessage,

@@ -1,4 +1,4 @@
-/** The frames and timers that a call costs. */
+/** Tests the number of frames and timers that a call needs. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus } from "../../errors.ts";

@@ -1,15 +1,17 @@
 /**
- * A message that does not come in one piece: its prefix, then its bytes (gRPC over HTTP/2, "Length-Prefixed-Message").
+ * Reassembles a message that arrives in several chunks: first its prefix, then its body (gRPC over HTTP/2,
+ * "Length-Prefixed-Message").
  *
- * Memory is taken as bytes come, not as the prefix announces them: who only says that much will follow costs nothing.
+ * The buffer grows as bytes arrive, instead of being allocated from the announced length. A peer therefore cannot
+ * reserve memory by announcing a large message.
  */
 import { allocate } from "../wire/allocate.ts";
 import { uint32At } from "./http2/frames.ts";
 
-/** A flag, 1 if the message is compressed, and the message's length. */
+/** The prefix consists of a flag byte (1 if the message is compressed) and the four-byte message length. */
 export const PREFIX_BYTES = 5;
 const MIN_CAPACITY = 1_024;
-/** Memory taken for each byte that has come: the more, the less often what has come is copied. */
+/** The buffer grows to this multiple of the bytes received. A larger factor means less copying. */
 const GROWTH_FACTOR = 8;
 
 export class PartialMessage {
@@ -26,34 +28,34 @@ export class PartialMessage {
     return this.#prefix[0] ?? 0;
   }
 
-  /** The message's, once the prefix is there. */
+  /** The length of the message. Valid once the prefix is complete. */
   get length(): number {
     return uint32At(this.#prefix, 1);
   }
 
-  /** Bytes of the message that have not come. */
+  /** The number of body bytes that have not arrived yet. */
   get missing(): number {
     return this.length - this.#bodyBytes;
   }
 
-  /** Bytes of memory taken. */
+  /** The allocated size of the buffer, in bytes. */
   get capacity(): number {
     return this.#body.length;
   }
 
-  /** The whole message, once nothing is missing. */
+  /** The message body. Valid once `missing` is 0. */
   get message(): Uint8Array {
     return this.#body;
   }
 
-  /** Takes what is the prefix's; returns where the rest begins. */
+  /** Consumes the bytes that belong to the prefix, and returns the offset after them. */
   readPrefix(bytes: Uint8Array, from: number, to: number): number {
     let at = from;
     while (at < to && this.#prefixBytes < PREFIX_BYTES) this.#prefix[this.#prefixBytes++] = bytes[at++] ?? 0;
     return at;
   }
 
-  /** Takes what is the message's; returns where the next one begins. */
+  /** Consumes the bytes that belong to the body, and returns the offset after them. */
   readBody(bytes: Uint8Array, from: number, to: number): number {
     const taken = Math.min(to - from, this.missing);
     const neededBytes = this.#bodyBytes + taken;

@@ -1,4 +1,7 @@
-/** What a request's header fields mean to gRPC ("Requests" in gRPC over HTTP/2), read once for all requests that have the same. */
+/**
+ * The gRPC interpretation of a request's headers ("Requests" in gRPC over HTTP/2). Requests with the same header block
+ * share one instance.
+ */
 import { GrpcStatus } from "../../errors.ts";
 import { MAX_TIMER_MS } from "../arguments/times.ts";
 import type { Method } from "./call.ts";
@@ -9,13 +12,16 @@ import type { Trailers } from "./http2/stream.ts";
 import { errorTrailers, httpErrorTrailers } from "./trailers.ts";
 
 export interface CallHead extends RequestHead {
-  /** Who answers; null if the request is refused. */
+  /** The method that serves the call, or null if the request is rejected. */
   readonly target: Method | null;
-  /** With what it is answered instead; null if somebody answers. */
+  /**
+   * The error response for a rejected request. Null if the request is accepted, or is malformed and gets a stream error
+   * instead.
+   */
   readonly refusal: Trailers | null;
-  /** How long the client waits; Infinity if it does not say, or for so long that no timer could tell. */
+  /** The client's timeout. Infinity if the client sent none, or if it exceeds the maximum timer delay. */
   readonly timeoutMs: number;
-  /** "grpc-encoding": in what compressed messages are compressed. */
+  /** The value of `grpc-encoding`: the algorithm used for compressed messages. */
   readonly encoding: string;
   /** A well-formed request whose content type is not gRPC's. `refusal` applies only if the server has no HTTP handler. */
   readonly isPlainHttp: boolean;
@@ -23,7 +29,7 @@ export interface CallHead extends RequestHead {
 
 const TOO_MANY_FIELDS: RequestHead = { fields: [], method: "", path: "", contentLength: -1, malformed: null };
 
-/** @param fields null: more than we take */
+/** @param fields null if the header list exceeds `maxListBytes` */
 export function readCallHead(
   fields: readonly Field[] | null,
   maxListBytes: number,
@@ -79,7 +85,7 @@ export function readCallHead(
   };
 }
 
-/** The first value of a field; null if it was not sent. */
+/** Returns the first value of a header field, or null if it is absent. */
 export function fieldValue(fields: readonly Field[], name: string): string | null {
   for (const field of fields) if (field.name === name) return field.value;
   return null;
@@ -87,14 +93,14 @@ export function fieldValue(fields: readonly Field[], name: string): string | nul
 
 const MS_PER_UNIT: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
-/** Null if it is malformed. */
+/** Converts a `grpc-timeout` value to milliseconds. Returns null if it is malformed. */
 function parseTimeoutMs(timeout: string): number | null {
   if (!/^\d{1,8}[HMSmun]$/.test(timeout)) return null;
   const ms = Number.parseInt(timeout, 10) * (MS_PER_UNIT[timeout.charAt(timeout.length - 1)] ?? 0);
   return ms > MAX_TIMER_MS ? Number.POSITIVE_INFINITY : ms;
 }
 
-/** In the words of etcd's server. */
+/** Returns the UNIMPLEMENTED error for an unknown path, with the same text as etcd's server. */
 function unknownMethodError(path: string, methods: ReadonlyMap<string, Method>): Trailers {
   const [, service, name] = /^\/(.*)\/([^/]*)$/.exec(path) ?? [];
   if (service === undefined || name === undefined) {

@@ -1,6 +1,6 @@
 /**
- * One gRPC call: messages out of and into an HTTP/2 stream, its deadline, and what becomes of it when either side does
- * wrong. One class for all kinds of calls, so that a call costs one object.
+ * The server side of one gRPC call. It reads and writes messages on an HTTP/2 stream, enforces the deadline, and
+ * handles errors from the client or the service. One class serves all call types, so that a call allocates one object.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
@@ -14,19 +14,22 @@ import { type CallHead, fieldValue } from "./request-headers.ts";
 import type { OutgoingMessage, SplitMessage } from "./split-message.ts";
 import { errorTrailers, OK, serviceErrorTrailers } from "./trailers.ts";
 
-/** What the calls of one door share. */
+/** State shared by all calls of one server. */
 export interface CallContext {
   readonly timers: Pick<Clock, "after">;
-  /** Bytes of the largest message taken. */
+  /** The maximum size of a received message, in bytes. */
   readonly maxReceiveBytes: number;
-  /** Bytes of the largest message sent. */
+  /** The maximum size of a sent message, in bytes. */
   readonly maxSendBytes: number;
   readonly isLocal: boolean;
   /** The value of `grpc-accept-encoding`. */
   readonly encodings: string;
 }
 
-/** A unary answer of so few bytes always has room: what a write has done must be told, whatever else waits for the client. */
+/**
+ * A unary response up to this size bypasses the send limit: the client must learn the result of a write, however much
+ * else is queued.
+ */
 const SMALL_RESPONSE_BYTES = 1_024;
 
 export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
@@ -35,17 +38,17 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
   readonly #stream: Stream;
   readonly #head: CallHead;
   #partial: PartialMessage | null = null;
-  /** The only message of a call that has one. */
+  /** The request message of a unary or server-streaming call, held until the client ends the stream. */
   #request: Uint8Array | null = null;
   #deadline: Scheduled | null = null;
-  /** Work that waits for its turn, or has had it. */
+  /** The call's latest item in the fair queue. It may have run already. */
   #workItem: WorkItem | null = null;
-  /** What it is answered is made in its turn. */
+  /** True if the response is built through the fair queue. */
   #usesFairQueue = false;
-  /** Somebody has answered to the end: nothing is taken any more. */
+  /** True once the response has ended. Further input and writes are dropped. */
   #isResponseEnded = false;
   #isCancelled = false;
-  /** Handlers of its end; most calls have none. */
+  /** The `onCancel` handlers. Allocated lazily, because most calls have none. */
   #onCancel: (() => void)[] | null = null;
   #onMessage: ((message: Uint8Array) => void) | null = null;
   #onEnd: (() => void) | null = null;
@@ -89,7 +92,7 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     if (this.#isCancelled) return guarded();
     this.#usesFairQueue = true;
     const item = this.#stream.flow.add(guarded);
-    // What ran at once may have brought about a piece that waits.
+    // Work that ran immediately may have queued another item, which must not be overwritten with null.
     if (item !== null) this.#workItem = item;
   }
 
@@ -129,7 +132,10 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     this.#stream.resume();
   }
 
-  /** What the stream calls, from here on. */
+  /**
+   * The `StreamConsumer` methods start here. This one validates the call, starts its deadline and invokes a
+   * bidirectional handler.
+   */
   opened(): void {
     const { target, refusal, timeoutMs } = this.#head;
     if (target === null) {
@@ -163,7 +169,8 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
       );
     }
     this.#request = null;
-    // It is needed until it is answered: a read, or a lock, may wait for long.
+    // The request counts against the memory limit until the response is sent, because a read or a lock may wait for a
+    // long time.
     if (!this.addBufferedBytes(request.length - this.#stream.bufferedBytes)) return;
     try {
       if (target.kind === "unary") target.handle(request, this, (error, response) => this.#respond(error, response));
@@ -184,7 +191,7 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     this.#notifyCancelled();
   }
 
-  /** Answers a unary call. */
+  /** Completes a unary call with an error or a response message. */
   #respond(error: QuorateError | null, response: Uint8Array): void {
     if (error !== null) return this.end(error);
     if (this.#isResponseEnded) return;
@@ -193,30 +200,33 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     this.end();
   }
 
-  /** A message that cannot wait for its client ends its own call, and no other. */
+  /** Queues a message. If it is too large or the connection's send buffer is full, only this call fails. */
   #send(message: OutgoingMessage, usesFairQueue = false): void {
     const { maxSendBytes } = this.#context;
     const { length } = message;
     if (length > maxSendBytes) {
-      // In the words of etcd's server.
+      // The text matches etcd's server.
       const text = `grpc: trying to send message larger than max (${length} vs. ${maxSendBytes})`;
       return this.#failResponse(errorTrailers(GrpcStatus.resourceExhausted, text));
     }
     if (usesFairQueue) return this.#stream.respond(message);
     if (this.#stream.hasCapacity(length)) return this.#stream.send(message);
-    // Clients ask again, in a while, if they may.
+    // With UNAVAILABLE, clients retry later if the call is safe to retry.
     const text = `quorate: more than ${maxSendBytes} bytes of responses are queued on this connection: request less data at once`;
     this.#failResponse(errorTrailers(GrpcStatus.unavailable, text));
   }
 
-  /** The service is told now: its client may not read the end for long. */
+  /**
+   * Ends the response with an error and notifies the service immediately, because the client may not read the trailers
+   * for a long time.
+   */
   #failResponse(trailers: Trailers): void {
     this.#isResponseEnded = true;
     this.#stream.end(trailers);
     this.#notifyCancelled();
   }
 
-  /** What the reader of messages asks, from here on. */
+  /** The `MessageConsumer` members start here. */
   get wantsMessages(): boolean {
     return !this.#isResponseEnded;
   }
@@ -232,12 +242,15 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     this.#stream.expect(bytes);
   }
 
-  /** Whether a message that begins like this may come; if not, the call is over. */
+  /**
+   * Validates the compression flag and length of a message. Rejects the call and returns false if either is
+   * unacceptable.
+   */
   acceptsPrefix(flag: number, length: number): boolean {
     const { maxReceiveBytes } = this.#context;
     if (flag !== 0) this.#refuse(this.#compressionFlagError(flag));
     else if (length > maxReceiveBytes) {
-      // In the words of etcd's server.
+      // The text matches etcd's server.
       const text = `grpc: received message larger than max (${length} vs. ${maxReceiveBytes})`;
       this.#refuse(errorTrailers(GrpcStatus.resourceExhausted, text));
     }
@@ -264,7 +277,7 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
       this.#runGuarded(() => this.#onMessage?.(message));
     } else if (this.#request === null) {
       this.#request = message;
-      // It is kept until the client ends the request, which it may never do.
+      // The message stays buffered until the client ends the request, which it may never do.
       if (!this.#stream.remoteEnded) this.addBufferedBytes(message.length);
     } else {
       this.#refuse(
@@ -273,7 +286,7 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     }
   }
 
-  /** Answers in place of the service, and tells it. */
+  /** Ends the call with an error generated by the server, and notifies the service. */
   #refuse(trailers: Trailers): void {
     if (this.#isResponseEnded) return;
     this.#isResponseEnded = true;
@@ -283,14 +296,14 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     this.#notifyCancelled();
   }
 
-  /** The client does not wait any longer. */
+  /** Aborts the call because its deadline has passed. */
   #expire(): void {
     this.#isResponseEnded = true;
     this.#stream.abort(errorTrailers(GrpcStatus.deadlineExceeded, "context deadline exceeded"), ErrorCode.cancel);
     this.#notifyCancelled();
   }
 
-  /** Runs a service's code. What it throws is its call's misfortune, and nobody else's. */
+  /** Runs service code. An exception fails only this call. */
   #runGuarded(run: () => void): void {
     try {
       run();

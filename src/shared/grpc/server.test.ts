@@ -15,7 +15,7 @@ function sendRequest(server: TestServer, fields: Pairs, body: Uint8Array | null 
   return client.response(1);
 }
 
-/** How a call is answered that fails. */
+/** Sends a request that must fail with a trailers-only response, and returns its gRPC status and message. */
 function expectFailure(server: TestServer, fields: Pairs, body?: Uint8Array | null): [number | null, string] {
   const response = sendRequest(server, fields, body);
   assert.equal(response.headers.length, 1, "an error without messages has one header block");
@@ -25,7 +25,7 @@ function expectFailure(server: TestServer, fields: Pairs, body?: Uint8Array | nu
 
 const ECHO = "/t.T/Echo";
 
-test("a unary call: headers, the message, trailers", () => {
+test("a unary response consists of headers, one message and trailers", () => {
   const response = sendRequest(new TestServer(), requestFields(ECHO), prefixed("hello"));
   assert.deepEqual(
     response.headers.map((headers) => Object.fromEntries(headers)),
@@ -35,7 +35,7 @@ test("a unary call: headers, the message, trailers", () => {
   assert.deepEqual([response.isEnded, response.reset], [true, null]);
 });
 
-test("a service sees who calls what, with which metadata", () => {
+test("a service sees the path, peer address and metadata of a call", () => {
   const server = new TestServer();
   sendRequest(
     server,
@@ -52,7 +52,7 @@ test("a service sees who calls what, with which metadata", () => {
   );
 });
 
-test("an error's text may be any, and is cut where clients would take no more", () => {
+test("a status message may contain any characters, and is truncated to 4096 bytes", () => {
   const server = new TestServer();
   for (const text of ["no such key", "100 % wrong\n", "schlüssel 鍵 🔑", ""]) {
     assert.deepEqual(expectFailure(server, requestFields("/t.T/Fail"), prefixed(text)), [5, text]);
@@ -62,7 +62,7 @@ test("an error's text may be any, and is cut where clients would take no more", 
   assert.equal(text.length, 4_096);
 });
 
-test("what nobody serves is answered by name", () => {
+test("an unknown method, unknown service or malformed path fails with UNIMPLEMENTED, and the error names it", () => {
   const server = new TestServer();
   for (const [path, text] of [
     ["/t.T/NoSuch", "unknown method NoSuch for service t.T"],
@@ -74,7 +74,7 @@ test("what nobody serves is answered by name", () => {
   }
 });
 
-test("what is no gRPC call is answered in HTTP, and in gRPC", () => {
+test("a request that is not a gRPC call gets both an HTTP error status and a gRPC status", () => {
   const server = new TestServer();
   const replaced = (name: string, value: string | null): Pairs =>
     requestFields(ECHO).flatMap(([n, v]) =>
@@ -97,7 +97,7 @@ test("what is no gRPC call is answered in HTTP, and in gRPC", () => {
   assert.equal(sendRequest(server, connect).headers[0]?.get(":status"), "405");
 });
 
-test("a call whose time is up is answered, and told so", () => {
+test("a call fails with DEADLINE_EXCEEDED and is cancelled when its grpc-timeout elapses, for every unit", () => {
   for (const [timeout, ms] of [
     ["1H", 3_600_000],
     ["2M", 120_000],
@@ -121,7 +121,7 @@ test("a call whose time is up is answered, and told so", () => {
   }
 });
 
-test("no time is none, much time is any, and what is no time is refused", () => {
+test("a zero grpc-timeout expires immediately, a huge one is accepted, and a malformed one is rejected", () => {
   const server = new TestServer();
   assert.deepEqual(expectFailure(server, requestFields(ECHO, [["grpc-timeout", "0m"]])), [
     4,
@@ -135,7 +135,7 @@ test("no time is none, much time is any, and what is no time is refused", () => 
   }
 });
 
-test("a deadline ends a stream: with a status if no message is half out, else with a reset", () => {
+test("a deadline ends a stream with a status, or with RST_STREAM if a message is partly sent", () => {
   const server = new TestServer();
   const client = server.connect([[Setting.initialWindowSize, 10]]);
   const fields = requestFields("/t.T/Stream", [["grpc-timeout", "1S"]]);
@@ -152,7 +152,7 @@ test("a deadline ends a stream: with a status if no message is half out, else wi
   assert.equal(server.grpcServer.calls, 0);
 });
 
-test("compressed messages are not taken, and who sends one is told what is", () => {
+test("without gzip support, a compressed message is rejected and the response lists the accepted encodings", () => {
   const server = new TestServer();
   const gzip = sendRequest(server, requestFields(ECHO, [["grpc-encoding", "gzip"]]), prefixed("x", 1));
   assert.equal(gzip.status, 12);
@@ -163,7 +163,7 @@ test("compressed messages are not taken, and who sends one is told what is", () 
   assert.equal(expectFailure(server, requestFields(ECHO), prefixed("x", 2))[0], 13);
 });
 
-test("a message above the limit is refused as etcd's server does, as soon as its length is known", () => {
+test("an oversized message is rejected with etcd's error as soon as its length prefix arrives", () => {
   const server = new TestServer({}, 100);
   const refused = [8, "grpc: received message larger than max (101 vs. 100)"];
   assert.deepEqual(sendRequest(server, requestFields(ECHO), prefixed("x".repeat(100))).texts, ["x".repeat(100)]);
@@ -178,7 +178,7 @@ test("a message above the limit is refused as etcd's server does, as soon as its
   assert.deepEqual(client.response(3).texts, ["next"]);
 });
 
-test("a call that takes one message takes one", () => {
+test("unary and server-streaming calls require exactly one complete request message", () => {
   const server = new TestServer();
   const one = [...prefixed("x")];
   for (const path of [ECHO, "/t.T/Stream"]) {
@@ -200,7 +200,7 @@ test("a call that takes one message takes one", () => {
   assert.equal(server.streams.length, 0);
 });
 
-test("requests may come padded, with priorities, in many frames, with trailers, between frames nobody knows", () => {
+test("a request is accepted with padding, priorities, CONTINUATION frames, trailers and interleaved unknown frames", () => {
   const server = new TestServer();
   const client = server.connect();
   const { script } = client;
@@ -216,14 +216,14 @@ test("requests may come padded, with priorities, in many frames, with trailers, 
   assert.deepEqual([client.response(1).texts, client.response(1).status], [["padded"], 0]);
 });
 
-test("a stream of messages each way, however they are cut into frames", () => {
+test("a bidirectional stream delivers its messages however they are split into frames", () => {
   const server = new TestServer();
   const client = server.connect();
   const { script } = client;
   const messages = ["", "a", "b".repeat(300), "c".repeat(40_000), "", "d"];
   const bytes = Uint8Array.from(messages.flatMap((message) => [...prefixed(message)]));
   client.send(script.headers(1, requestFields("/t.T/EchoBidi")));
-  // Many frames a message, then many messages a frame.
+  // First many frames per message, then many messages per frame.
   for (let at = 0; at < bytes.length; at += 7) client.send(script.data(1, bytes.subarray(at, at + 7)));
   const few = Uint8Array.from(["x", "y", "z"].flatMap((message) => [...prefixed(message)]));
   client.send(script.data(1, few, true));
@@ -233,7 +233,7 @@ test("a stream of messages each way, however they are cut into frames", () => {
   assert.equal(client.response(1).status, 0);
 });
 
-test("who has said all may still be answered, and who is answered needs not say all", () => {
+test("the server can respond after the client half-closes, and can end the call before the client does", () => {
   const server = new TestServer();
   const client = server.connect();
   const { script } = client;
@@ -259,7 +259,7 @@ test("who has said all may still be answered, and who is answered needs not say 
   assert.equal(client.goAways.length, 0);
 });
 
-test("what a service throws is answered as an error of its call alone", () => {
+test("an exception in a service fails only that call, with INTERNAL", () => {
   const server = new TestServer();
   assert.deepEqual(expectFailure(server, requestFields("/t.T/Throw")), [13, "internal error: thrown"]);
   const client = server.connect();
@@ -272,11 +272,11 @@ test("what a service throws is answered as an error of its call alone", () => {
   assert.deepEqual(client.response(3).texts, ["x"]);
 });
 
-test("a header block that is remembered does not outlive what it stood for", () => {
+test("a cached header block is decoded again after the dynamic table changes", () => {
   const server = new TestServer();
   const client = server.connect();
   const index = (n: number): Uint8Array => Uint8Array.of(0x83, 0x86, 0x80 | n, 0x80 | 62);
-  // The newest entry of the table is 62, and the one before it 63.
+  // The newest entry of the dynamic table has index 62, and the previous one has index 63.
   const add = (name: string, value: string): Uint8Array =>
     Uint8Array.from([0x40, name.length, ...bytesOf(name), value.length, ...bytesOf(value)]);
   const sendCall = (id: number, block: Uint8Array): void =>
@@ -291,7 +291,7 @@ test("a header block that is remembered does not outlive what it stood for", () 
     assert.deepEqual([client.response(id).status, client.response(id).message], [5, String(id)]);
 });
 
-test("answers need no memory of the client's", () => {
+test("response headers do not use the client's dynamic table", () => {
   const client = new TestServer().connect();
   client.send(client.script.call(1, ECHO, "x"));
   const blocks = client.frames.filter(({ type }) => type === FrameType.headers);

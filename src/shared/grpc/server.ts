@@ -1,14 +1,16 @@
 /**
- * The room's main file: a gRPC server on bare connections (gRPC over HTTP/2, RFC 9113, RFC 7541).
+ * The entry point of this module: a gRPC server on raw connections (gRPC over HTTP/2, RFC 9113, RFC 7541).
  *
  *     connection ─▶ http2/frame-reader ─▶ http2/connection ─▶ server-call ─▶ service
- *                                hpack/ ──────┘   └── http2/sender ◀── its answer
+ *                                hpack/ ──────┘   └── http2/sender ◀── response
  *
- * It exists because a request costs a library more than all the rest of a member: here a frame costs no object, a call
- * two, a header block that came before a comparison, and all answers of a turn of the event loop leave a connection in
- * one write. It promises what `call.ts` says of calls, the RFCs' answers to clients that break rules, and the limits in
- * `http2/limits.ts` against those that mean harm. It must not know what messages mean, nor who sends them, and it
- * reaches the world through the ports alone.
+ * A gRPC library costs more per request than the rest of the member. In this implementation a frame allocates no
+ * object, a call allocates two, and a repeated header block costs one comparison. All responses that one event produces
+ * for a connection are sent in one write.
+ *
+ * The server provides the guarantees in `call.ts`, handles protocol violations as the RFCs require, and enforces the
+ * limits in `http2/limits.ts` against abusive clients. It must not depend on the content of messages or the identity of
+ * callers, and it performs IO only through the interfaces of `environment.ts`.
  */
 import type { Clock, Connection } from "../../environment.ts";
 import type { CallPeer, Method } from "./call.ts";
@@ -29,15 +31,15 @@ import { RESPONSE_HEADERS } from "./trailers.ts";
 export interface GrpcServerOptions {
   readonly clock: Clock;
   readonly methods: readonly Method[];
-  /** Bytes of the largest message taken from a client. */
+  /** The maximum size of a message received from a client, in bytes. */
   readonly maxReceiveBytes: number;
-  /** The value of `Call.isOwn` for every call. Default: false. */
+  /** The value of `Call.isLocal` for every call. Default: false. */
   readonly isLocal?: boolean;
   /** Serves requests that are not gRPC calls. Without it they get status 405 or 415. */
   readonly http?: HttpHandler | undefined;
-  /** Without it, compressed messages are refused. */
+  /** Decompresses gzip messages. Without it, compressed messages are rejected. */
   readonly gunzip?: Gunzip;
-  /** Those that differ from `DEFAULT_LIMITS`. */
+  /** Overrides for `DEFAULT_LIMITS`. */
   readonly limits?: Partial<Limits>;
 }
 
@@ -47,7 +49,7 @@ export class GrpcServer {
   readonly #context: ConnectionContext<CallHead>;
   readonly #connections = new Set<Http2Connection<CallHead>>();
   #isClosed = false;
-  /** Called whenever a connection is gone, while the door closes. */
+  /** Called whenever a connection closes during shutdown. */
   #onConnectionClosed: (() => void) | null = null;
 
   constructor({ clock, methods, maxReceiveBytes, isLocal = false, http, gunzip, ...options }: GrpcServerOptions) {
@@ -83,19 +85,22 @@ export class GrpcServer {
     };
   }
 
-  /** Connections open now. */
+  /** The number of open connections. */
   get connections(): number {
     return this.#connections.size;
   }
 
-  /** Calls open now. */
+  /** The number of open calls. */
   get calls(): number {
     let sum = 0;
     for (const connection of this.#connections) sum += connection.openStreams;
     return sum;
   }
 
-  /** Takes a connection whose client speaks HTTP/2 without having asked (RFC 9113 §3.3). Nothing of it has been read. */
+  /**
+   * Serves a connection whose client uses HTTP/2 with prior knowledge (RFC 9113 §3.3). No bytes may have been read from
+   * it yet.
+   */
   accept(connection: Connection, peer: CallPeer = { address: connection.remote, commonName: null }): void {
     if (this.#isClosed) return connection.destroy();
     const http2: Http2Connection<CallHead> = new Http2Connection(connection, peer, this.#context, () => {
@@ -106,7 +111,9 @@ export class GrpcServer {
     this.#connections.add(http2);
   }
 
-  /** Tells clients to go, lets calls finish for up to `drainMs`, then cuts what is left. */
+  /**
+   * Shuts down gracefully: sends GOAWAY, lets calls finish for up to `drainMs`, then closes the remaining connections.
+   */
   async close(drainMs: number): Promise<void> {
     this.#isClosed = true;
     if (drainMs <= 0) {

@@ -4,12 +4,12 @@ import fc from "fast-check";
 import { Field } from "./hpack/field.ts";
 import { percentDecode, percentEncode } from "./status-message.ts";
 
-test("a text is sent as it is, but for what no field may have", () => {
+test("only percent signs and characters that are invalid in a field value are encoded", () => {
   assert.equal(percentEncode("etcdserver: key not found"), "etcdserver: key not found");
   assert.equal(percentEncode(" 100%\n naïve "), "%20100%25%0A na%C3%AFve%20");
 });
 
-test("every text comes back, in a field that is sound", () => {
+test("any text encodes to a valid field value and decodes to the original", () => {
   fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       const field = new Field("grpc-message", percentEncode(text));
@@ -19,7 +19,7 @@ test("every text comes back, in a field that is sound", () => {
   );
 });
 
-test("a text that is too long is cut, and still sound", () => {
+test("a long text is truncated to a valid field value", () => {
   for (const text of [" ".repeat(5_000), "x ".repeat(4_000), "é".repeat(3_000)]) {
     const field = new Field("grpc-message", percentEncode(text));
     assert.equal(field.validationError, null);
@@ -27,7 +27,7 @@ test("a text that is too long is cut, and still sound", () => {
   }
 });
 
-test("what is no encoding stands for itself", () => {
+test("an invalid escape sequence is left unchanged", () => {
   assert.equal(percentDecode("100% %zz %4"), "100% %zz %4");
   assert.equal(percentDecode("%e4%"), "\ufffd%");
 });

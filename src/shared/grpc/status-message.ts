@@ -1,11 +1,14 @@
-/** "grpc-message": the text of a status, as header fields carry it (gRPC over HTTP/2, "Percent-Encoded"). */
+/**
+ * Encodes and decodes the `grpc-message` header, which carries the text of a status (gRPC over HTTP/2,
+ * "Percent-Encoded").
+ */
 
-/** Octets of a status message as it is sent; some clients take only 8 KiB of header fields. */
+/** The encoded message is truncated at about this many bytes, because some clients accept only 8 KiB of headers. */
 const MAX_MESSAGE_BYTES = 4_096;
 
 /**
- * Printable ASCII as it is, other octets of the UTF-8 as "%" and two digits; blanks at either end, too, where no field
- * value may have them (RFC 9113 §8.2.1).
+ * Leaves printable ASCII other than "%" unchanged, and encodes all other UTF-8 bytes as "%" and two hex digits. A
+ * leading or trailing space is also encoded, because a field value must not have one (RFC 9113 §8.2.1).
  */
 export function percentEncode(message: string): string {
   let text = "";
@@ -22,7 +25,7 @@ export function percentEncode(message: string): string {
   return text;
 }
 
-/** What was meant, as far as it can be told: what is no encoding stands for itself. */
+/** Decodes a status message leniently: an invalid escape sequence is left unchanged. */
 export function percentDecode(field: string): string {
   const octets: number[] = [];
   for (let at = 0; at < field.length; at++) {

@@ -1,4 +1,6 @@
-/** How answers begin and end (gRPC over HTTP/2, "Responses"): header blocks, written once where they are always the same. */
+/**
+ * The header blocks that start and end a response (gRPC over HTTP/2, "Responses"). Constant blocks are encoded once.
+ */
 import { GrpcStatus, type QuorateError } from "../../errors.ts";
 import { CONTENT_TYPE } from "./content-type.ts";
 import { encodeBlock } from "./hpack/encoder.ts";
@@ -7,12 +9,15 @@ import { percentEncode } from "./status-message.ts";
 
 type Fields = readonly (readonly [name: string, value: string])[];
 
-/** What every answer with messages begins with. */
+/** The headers of every response that has messages. */
 export const RESPONSE_HEADERS: Uint8Array = encodeBlock([[":status", "200"], CONTENT_TYPE]);
 
 export const OK: Trailers = { block: encodeBlock([["grpc-status", String(GrpcStatus.ok)]]), trailersOnly: null };
 
-/** An answer that ends with an error. @param more further trailers */
+/**
+ * Returns the trailers of an error response.
+ * @param extraFields additional trailer fields
+ */
 export function errorTrailers(status: GrpcStatus, message: string, extraFields: Fields = []): Trailers {
   return encodeTrailers(200, status, message, extraFields);
 }
@@ -20,10 +25,10 @@ export function errorTrailers(status: GrpcStatus, message: string, extraFields: 
 /** Marks a NOSPACE response whose write was not applied. etcd sends the same status and text for writes that it did apply. */
 export const NOT_APPLIED_TRAILER = "quorate-not-applied";
 
-/** An overloaded member sends the same error to most requests. */
+/** Caches the last encoded error, because an overloaded member sends the same error to most requests. */
 let lastError: (Pick<QuorateError, "code" | "status" | "message"> & { readonly trailers: Trailers }) | null = null;
 
-/** The ending for an error of a service. */
+/** Returns the trailers for an error reported by a service. */
 export function serviceErrorTrailers({ code, status, message }: QuorateError): Trailers {
   if (lastError === null || lastError.code !== code || lastError.status !== status || lastError.message !== message) {
     const trailers = errorTrailers(status, message, code === "NO_SPACE" ? [[NOT_APPLIED_TRAILER, "true"]] : []);
@@ -32,7 +37,10 @@ export function serviceErrorTrailers({ code, status, message }: QuorateError): T
   return lastError.trailers;
 }
 
-/** The answer to what is no gRPC call, for HTTP clients and for gRPC clients that came here by mistake. */
+/**
+ * Returns the response to a request that is not a valid gRPC call. It has both an HTTP and a gRPC status, so either
+ * kind of client can read it.
+ */
 export function httpErrorTrailers(
   httpStatus: number,
   status: GrpcStatus,

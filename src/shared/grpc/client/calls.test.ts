@@ -6,7 +6,7 @@ import { prefixed } from "../testing/raw-client.ts";
 import { HEAD } from "./testing/raw-server.ts";
 import { TestClient } from "./testing/test-client.ts";
 
-test("a call leaves with all that gRPC wants to be said, and brings its answer", () => {
+test("a unary call sends the gRPC request headers and its message, and delivers the response", () => {
   const t = new TestClient();
   const { recorder } = t.call("hello", 4_999, { authorization: "secret", hasleader: "true" });
   const { server } = t;
@@ -30,7 +30,7 @@ test("a call leaves with all that gRPC wants to be said, and brings its answer",
   assert.equal(t.clock.pending, 0);
 });
 
-test("nothing is told of an answer before its status has come", () => {
+test("a unary response message is withheld until its status arrives, and dropped if the status is an error", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.server.head(1);
@@ -40,7 +40,7 @@ test("nothing is told of an answer before its status has come", () => {
   assert.deepEqual([recorder.messages, recorder.outcome, recorder.text], [[], "status 10", "no"]);
 });
 
-test("calls of one event leave in one write, a message of a stream with them", () => {
+test("calls and stream messages from one event are sent in one write", () => {
   const t = new TestClient();
   const { call } = t.stream();
   const { wire } = t.server;
@@ -54,7 +54,7 @@ test("calls of one event leave in one write, a message of a stream with them", (
   assert.deepEqual(t.server.streamIds, [1, 3, 5]);
 });
 
-test("an acknowledgement leaves with the next request, or at the end of the turn", () => {
+test("a PING acknowledgement is sent with the next request, or at the end of the event-loop iteration", () => {
   const t = new TestClient();
   const { wire } = t.server;
   const before = wire.writes;
@@ -68,7 +68,7 @@ test("an acknowledgement leaves with the next request, or at the end of the turn
   assert.deepEqual([wire.writes - before, t.server.count(FrameType.ping)], [2, 3]);
 });
 
-test("an answer with trailers only brings the server's error, its text decoded", () => {
+test("a trailers-only response delivers the server's status and its percent-decoded message", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.server.sendTrailersOnly(1, GrpcStatus.outOfRange, "50%25 of%20it, na%C3%AFve; 100% %zz");
@@ -78,14 +78,14 @@ test("an answer with trailers only brings the server's error, its text decoded",
   assert.equal(other.recorder.outcome, "status 2");
 });
 
-test("a text with blanks around it is no malformed one", () => {
+test("a grpc-message with leading and trailing spaces is accepted", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.server.sendTrailersOnly(1, GrpcStatus.internal, " what? ");
   assert.deepEqual([recorder.outcome, recorder.text], ["status 13", " what? "]);
 });
 
-test("a stream carries messages both ways until the server ends it, and is then ended on our side, too", () => {
+test("a stream carries messages both ways until the server ends it, and the client then resets it with NO_ERROR", () => {
   const t = new TestClient();
   const { call, recorder } = t.stream();
   assert.equal(t.server.request(1).headers.length, 1, "the headers are sent before the first message");
@@ -104,14 +104,14 @@ test("a stream carries messages both ways until the server ends it, and is then 
   assert.deepEqual(request.texts, ["a", "b"]);
 });
 
-test("a stream of no word ends with the server's error", () => {
+test("a stream without messages ends with the server's error", () => {
   const t = new TestClient();
   const { recorder } = t.stream();
   t.server.sendTrailersOnly(1, GrpcStatus.unauthenticated, "who are you");
   assert.deepEqual([recorder.messages, recorder.outcome], [[], "status 16"]);
 });
 
-test("what was given up is reset, says no more, and is told nothing; others go on", () => {
+test("a cancelled call is reset and receives no more events, and other calls continue", () => {
   const t = new TestClient();
   const [one, other] = [t.call("a"), t.call("b")];
   assert.equal(one.call.cancel(), true);
@@ -124,7 +124,7 @@ test("what was given up is reset, says no more, and is told nothing; others go o
   assert.deepEqual(other.recorder.messages, ["b"]);
 });
 
-test("what was given up before it left never leaves", () => {
+test("a call that is cancelled before the flush is never sent", () => {
   const t = new TestClient();
   const [first, second] = [t.begin("a"), t.begin("b")];
   assert.equal(first.call.cancel(), false);
@@ -134,7 +134,7 @@ test("what was given up before it left never leaves", () => {
   assert.deepEqual(second.recorder.messages, ["b"]);
 });
 
-test("a stream may be given up by who takes its messages", () => {
+test("a stream can be cancelled from its message handler", () => {
   const t = new TestClient();
   const { call, recorder } = t.stream();
   recorder.onMessage = () => void call.cancel();
@@ -144,7 +144,7 @@ test("a stream may be given up by who takes its messages", () => {
   assert.deepEqual(recorder.messages, ["a"]);
 });
 
-test("while it is paused, no more is allowed than was; then it goes on", () => {
+test("a paused stream sends no WINDOW_UPDATE until it is resumed", () => {
   const t = new TestClient();
   const { call, recorder } = t.stream();
   t.server.head(1);
@@ -159,7 +159,7 @@ test("while it is paused, no more is allowed than was; then it goes on", () => {
   assert.equal(recorder.messages.length, 40);
 });
 
-test("what is no answer of gRPC is told apart", () => {
+test("a non-gRPC response fails the call with an error based on its HTTP status or content type", () => {
   const html = [":status", "200"] as const;
   const cases = [
     {
@@ -186,7 +186,7 @@ test("what is no answer of gRPC is told apart", () => {
   }
 });
 
-test("a gRPC status counts whatever the HTTP status is", () => {
+test("grpc-status takes precedence over the HTTP status", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   const fields = [
@@ -197,7 +197,7 @@ test("a gRPC status counts whatever the HTTP status is", () => {
   assert.equal(recorder.outcome, "status 5");
 });
 
-test("answers of HTTP that come before the answer say nothing", () => {
+test("informational (1xx) responses are ignored", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.server.head(1, [
@@ -209,7 +209,7 @@ test("answers of HTTP that come before the answer say nothing", () => {
   assert.deepEqual(recorder.messages, ["b"]);
 });
 
-test("an answer that is not one is broken, with the reason", () => {
+test("an invalid gRPC response fails only its call, with the reason", () => {
   const s = (t: TestClient) => t.server.script;
   const cases: readonly (readonly [name: string, play: (t: TestClient) => void, errorPattern: RegExp])[] = [
     ["no message", (t) => t.server.trailers(1), /status OK but no message/],
@@ -252,7 +252,7 @@ test("an answer that is not one is broken, with the reason", () => {
   }
 });
 
-test("a message above the limit is refused by its prefix, whole or not", () => {
+test("an oversized message is rejected by its length prefix, whether or not its body has arrived", () => {
   for (const sent of [5, 100]) {
     const t = new TestClient([], { maxMessageBytes: 50 });
     const { recorder } = t.call("a");
@@ -265,7 +265,7 @@ test("a message above the limit is refused by its prefix, whole or not", () => {
   }
 });
 
-test("a server's reset says what became of the call", () => {
+test("the error code of the server's RST_STREAM determines the outcome and status of the call", () => {
   const cases = [
     [ErrorCode.refusedStream, "lost, not arrived", GrpcStatus.unavailable],
     [ErrorCode.cancel, "broken, may have arrived", GrpcStatus.cancelled],
@@ -283,7 +283,7 @@ test("a server's reset says what became of the call", () => {
   }
 });
 
-test("who has begun to answer has not refused, whatever it says", () => {
+test("REFUSED_STREAM after the response headers is reported as a request that may have arrived", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.server.head(1);
@@ -291,7 +291,7 @@ test("who has begun to answer has not refused, whatever it says", () => {
   assert.equal(recorder.outcome, "broken, may have arrived");
 });
 
-test("a reset behind the end says nothing", () => {
+test("RST_STREAM after the end of the response is ignored", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.server.respond(1, "b");
@@ -302,7 +302,7 @@ test("a reset behind the end says nothing", () => {
   assert.deepEqual([recorder.outcome, t.shutdownReasons.length], ["status 0", 0]);
 });
 
-test("metadata that cannot be sent is named, but for its value", () => {
+test("invalid metadata throws INVALID_ARGUMENT without revealing its value, and nothing is sent", () => {
   const t = new TestClient();
   for (const [metadata, errorPattern] of [
     [{ authorization: "a\nb" }, /value of authorization contains CR, LF or NUL/],
@@ -316,7 +316,7 @@ test("metadata that cannot be sent is named, but for its value", () => {
   assert.deepEqual([t.server.streamIds, t.busy], [[], []]);
 });
 
-test("it is busy while calls are under way", () => {
+test("the client reports itself as busy while calls are in flight", () => {
   const t = new TestClient();
   const [first, second] = [t.call("a"), t.call("b")];
   assert.deepEqual(t.busy, [true]);

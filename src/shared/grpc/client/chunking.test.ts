@@ -10,7 +10,7 @@ function concat(pieces: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(pieces.flatMap((piece) => [...piece]));
 }
 
-/** The server's side of a conversation with a little of everything in it. */
+/** Returns the server's bytes for a connection that uses most frame types and kinds of response. */
 function conversation(): Uint8Array {
   const s = new Script();
   const end = { endStream: true };
@@ -44,7 +44,7 @@ function conversation(): Uint8Array {
   ]);
 }
 
-/** A client that has begun what is answered. */
+/** Returns a client that has started the calls that `conversation` responds to. */
 function startCalls(): { t: TestClient; calls: TestCall[] } {
   const t = new TestClient();
   const calls = [t.call("1"), t.stream(), t.call("5"), t.call("7"), t.call("9"), t.call("11")];
@@ -68,7 +68,7 @@ function play(chunks: readonly Uint8Array[]): unknown {
 const BYTES = conversation();
 const EXPECTED = play([BYTES]) as { readonly calls: readonly (readonly unknown[])[] };
 
-test("the conversation is understood", () => {
+test("the scripted responses produce the expected outcomes", () => {
   assert.deepEqual(EXPECTED.calls, [
     ["status 0", "", ["hello"]],
     ["status 14", "bye", ["a", "bc", "def"]],
@@ -79,14 +79,14 @@ test("the conversation is understood", () => {
   ]);
 });
 
-test("answers are the same wherever their bytes are cut", () => {
+test("the outcomes are the same wherever the input is split", () => {
   for (let at = 0; at <= BYTES.length; at++) {
     assert.deepEqual(play([BYTES.slice(0, at), BYTES.slice(at)]), EXPECTED, `cut at ${at}`);
   }
   assert.deepEqual(play(Array.from(BYTES, (byte) => Uint8Array.of(byte))), EXPECTED);
 });
 
-test("answers are the same in random pieces", () => {
+test("the outcomes are the same when the input arrives in random chunks", () => {
   fc.assert(
     fc.property(fc.array(fc.nat(BYTES.length), { maxLength: 30, size: "max" }), (cuts) => {
       const sorted = [0, ...cuts.sort((a, b) => a - b), BYTES.length];
@@ -97,7 +97,10 @@ test("answers are the same in random pieces", () => {
   );
 });
 
-/** Whatever came: each call ends once, and nothing is left when the connection is gone, or when all time is over. */
+/**
+ * Asserts that after this input every call ends exactly once and no timer leaks, once the connection closes or all
+ * timeouts have elapsed.
+ */
 function assertSurvives(chunks: readonly Uint8Array[], endsBy: "the wire" | "time"): void {
   const { t, calls } = startCalls();
   for (const chunk of chunks) t.server.wire.receive(chunk);
@@ -107,13 +110,13 @@ function assertSurvives(chunks: readonly Uint8Array[], endsBy: "the wire" | "tim
   for (const { recorder } of calls) assert.ok(recorder.isEnded);
   t.clock.advance(60_000);
   assert.deepEqual([t.busy.at(-1), t.clock.pending], [false, 0]);
-  // Those that the server ended one by one leave the connection as it is.
+  // The connection may stay open if the server ended each call individually.
   assert.ok(t.shutdownReasons.length === 1 || (t.shutdownReasons.length === 0 && endsBy === "time"));
 }
 
 const endCause = fc.constantFrom("the wire" as const, "time" as const);
 
-test("random bytes leave no call without an end", () => {
+test("every call ends after the server sends random bytes", () => {
   fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 100, size: "max" }), { maxLength: 10, size: "max" }),
@@ -124,7 +127,7 @@ test("random bytes leave no call without an end", () => {
   );
 });
 
-test("random frames leave no call without an end", () => {
+test("every call ends after the server sends random frames", () => {
   const anyFrame = fc
     .tuple(fc.nat(10), fc.nat(255), fc.constantFrom(0, 1, 3, 5, 2), fc.uint8Array({ maxLength: 40 }))
     .map(([type, flags, stream, payload]) => frame(type, flags, stream, payload));
@@ -133,7 +136,7 @@ test("random frames leave no call without an end", () => {
   });
 });
 
-test("a conversation with some bytes changed, left out or doubled leaves no call without an end", () => {
+test("every call ends after input with changed, dropped or duplicated bytes", () => {
   const at = fc.nat(BYTES.length - 1);
   const mutation = fc.oneof(
     fc.tuple(fc.constant("change" as const), at, fc.nat(255)),

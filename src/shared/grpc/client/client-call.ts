@@ -1,4 +1,6 @@
-/** One gRPC call: messages into and out of an HTTP/2 stream, its deadline, and how it ends. */
+/**
+ * The client side of one gRPC call: it reads and writes messages on an HTTP/2 stream, and reports how the call ended.
+ */
 import { GrpcStatus } from "../../../errors.ts";
 import { ErrorCode } from "../http2/frames.ts";
 import type { Linked, LinkedQueue } from "../http2/linked-queue.ts";
@@ -7,33 +9,38 @@ import type { PartialMessage } from "../partial-message.ts";
 import type { ClientStream, ResponseConsumer, StreamFault } from "./client-stream.ts";
 import { type ResponseHead, statusOfHttp } from "./response-headers.ts";
 
-/** Why no server said how a call ended. */
+/** Describes a call that ended without a status from the server. */
 export interface CallFault {
   /**
-   * `lost`: the connection is gone, or takes no more calls, or the server refused this one. `overdue`: its time is over.
-   * `tooLarge`: a message of the answer is. `broken`: the server ended it without a word, or broke the rules.
+   * - `lost`: the connection closed or accepts no more calls, or the server refused this call.
+   * - `overdue`: the deadline passed.
+   * - `tooLarge`: a response message exceeds the size limit.
+   * - `broken`: the server ended the call without a status, or violated the protocol.
    */
   readonly reason: "lost" | "overdue" | "tooLarge" | "broken";
   readonly status: GrpcStatus;
   readonly text: string;
-  /** False: the request certainly was not and will not be acted on. */
+  /** False only if the server has not processed the request and never will. */
   readonly mayHaveArrived: boolean;
 }
 
-/** What a call tells. `ended` or `failed` comes once, the last, and not before the call is in hand; none after `cancel`. */
+/**
+ * The callbacks of a call. The last one is either `ended` or `failed`, and it never fires before the caller has the
+ * call object. None fires after `cancel`.
+ */
 export interface CallEvents {
-  /** A message of the answer. A unary call has exactly one if it ends well, which comes just before that. */
+  /** Receives a response message. A successful unary call delivers exactly one, just before `ended`. */
   message(bytes: Uint8Array): void;
-  /** The server said so; `status` is 0 if all is well. */
+  /** Reports the status that the server sent. `status` is 0 on success. */
   ended(status: number, text: string, notApplied?: boolean): void;
   failed(fault: CallFault): void;
 }
 
-/** What a call asks of its client. */
+/** The part of the client that a call depends on. */
 export interface CallHost {
-  /** Bytes of the largest message taken. */
+  /** The maximum size of a received message, in bytes. */
   readonly maxMessageBytes: number;
-  /** It is over. */
+  /** Called when the call has ended. */
   onCallEnded(call: ClientCall): void;
 }
 
@@ -41,14 +48,14 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
   queue: LinkedQueue<ClientCall> | null = null;
   previous: ClientCall | null = null;
   next: ClientCall | null = null;
-  /** When its time is over, ms on the clock; Infinity: never. */
+  /** The clock time in ms at which the call expires, or Infinity if it has no deadline. */
   readonly deadline: number;
   readonly #host: CallHost;
   readonly #events: CallEvents;
   readonly #isUnary: boolean;
   #stream: ClientStream | null = null;
   #partial: PartialMessage | null = null;
-  /** The only message of a unary call's answer, until its status has come. */
+  /** The response message of a unary call, held until its status arrives. */
   #response: Uint8Array | null = null;
   #encoding = "identity";
   #isEnded = false;
@@ -60,17 +67,17 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
     this.deadline = deadline;
   }
 
-  /** Once, at once. */
+  /** Attaches the call's stream. Called once, right after construction. */
   attach(stream: ClientStream): void {
     this.#stream = stream;
   }
 
-  /** Sends a message, of a call with many; dropped when it is over. */
+  /** Sends a message on a streaming call. The message is dropped if the call has ended. */
   send(message: Uint8Array): void {
     if (!this.#isEnded) this.#stream?.send(message);
   }
 
-  /** Messages wait at the server, but for those that it may send already. */
+  /** Applies backpressure to the server. Messages within the window already granted may still arrive. */
   pause(): void {
     this.#stream?.pause();
   }
@@ -79,14 +86,14 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
     this.#stream?.resume();
   }
 
-  /** Gives it up; nothing is told any more. Returns whether the request may have arrived. */
+  /** Cancels the call, and suppresses all further events. Returns true if the request may have arrived. */
   cancel(): boolean {
     const mayHaveArrived = this.#mayHaveArrived;
     if (!this.#isEnded) this.#cancelStream();
     return mayHaveArrived;
   }
 
-  /** Its time is over. */
+  /** Fails the call because its deadline has passed. */
   expire(): void {
     const mayHaveArrived = this.#mayHaveArrived;
     this.#fail({
@@ -97,7 +104,7 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
     });
   }
 
-  /** What the stream calls, from here on. */
+  /** The `ResponseConsumer` methods start here. This one checks that the response is a gRPC response. */
   head({ httpStatus, isGrpc, contentType, encoding }: ResponseHead): void {
     if (httpStatus !== 200) {
       const status = httpStatus ?? 0;
@@ -145,7 +152,7 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
     this.#events.failed({ reason: isLost ? "lost" : "broken", status, text, mayHaveArrived });
   }
 
-  /** What the reader of messages asks, from here on. */
+  /** The `MessageConsumer` members start here. */
   get wantsMessages(): boolean {
     return !this.#isEnded;
   }
@@ -163,7 +170,7 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
     return !this.#isEnded;
   }
 
-  /** Memory is taken as bytes come, up to the largest message. */
+  /** Always returns true: the client limits only the size of each message. */
   addBufferedBytes(): boolean {
     return true;
   }
@@ -182,12 +189,12 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
     return this.#stream?.mayHaveArrived ?? false;
   }
 
-  /** The stream is still under way, and the server did wrong. */
+  /** Fails the call for a protocol violation by the server, and cancels the stream, which is still open. */
   #abortAsBroken(text: string): void {
     this.#fail({ reason: "broken", status: GrpcStatus.internal, text, mayHaveArrived: true });
   }
 
-  /** The stream is over. */
+  /** Reports a protocol violation by the server after the stream has closed. */
   #reportBroken(text: string): void {
     this.#events.failed({ reason: "broken", status: GrpcStatus.internal, text, mayHaveArrived: true });
   }
@@ -211,7 +218,10 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
   }
 }
 
-/** What a reset says of a call (gRPC over HTTP/2, "Errors"), but that nobody is believed to have refused who did not say so. */
+/**
+ * Maps an RST_STREAM error code to a gRPC status (gRPC over HTTP/2, "Errors"). Only an explicit REFUSED_STREAM maps to
+ * UNAVAILABLE.
+ */
 function statusOfReset(code: number): GrpcStatus {
   switch (code) {
     case ErrorCode.refusedStream:

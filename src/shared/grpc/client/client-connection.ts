@@ -1,11 +1,12 @@
 /**
- * The client's end of one HTTP/2 connection (RFC 9113): what each frame does.
+ * The client side of one HTTP/2 connection (RFC 9113). It handles each frame type.
  *
- *     greeting ──▶ open ──▶ leaving: streams that the server took finish ──▶ closed
+ *     greeting (awaiting the server's SETTINGS) ──▶ open ──▶ leaving (accepted streams finish) ──▶ closed
  *
- * It promises to each stream: its answer comes in order, and one of `ended` and `failed` comes once, whatever happens,
- * unless we cancel it; and that `mayHaveArrived` is false only where the request cannot be acted on. A server that breaks
- * the rules loses its stream, or the connection, with the reason in words. It knows nothing of gRPC, nor of time.
+ * For each stream, the response arrives in order, and exactly one of `ended` and `failed` is called unless the client
+ * cancels the stream. `mayHaveArrived` is false only if the server cannot process the request. A protocol violation by
+ * the server fails the stream or the connection with a descriptive error. This class has no knowledge of gRPC or
+ * timeouts.
  */
 import type { Connection } from "../../../environment.ts";
 import {
@@ -49,28 +50,34 @@ import { ClientStreams } from "./client-streams.ts";
 import { RequestFraming } from "./request-framing.ts";
 import { type ResponseHead, readResponseHead } from "./response-headers.ts";
 
-/** Bytes that a server may have on their way on one connection. They are taken as they come, so it is one number for all. */
+/**
+ * The connection's receive window, in bytes. It is replenished as data arrives, so one size serves any number of
+ * streams.
+ */
 const CONNECTION_WINDOW = 16 << 20;
-/** What one header block of an answer may cost us. */
+/** Limits on one header block of a response. */
 const BLOCK_LIMITS = { maxHeaderListBytes: 64 * 1024, maxContinuations: 16 } as const;
-/** Acknowledgements and the like that a server which does not read may have us keep. */
+/** The maximum number of control frames, such as acknowledgements, queued for a server that is not reading. */
 const MAX_QUEUED_CONTROL_FRAMES = 10_000;
 
-/** What the connections of one program share. */
+/** State shared by all client connections of a process. */
 export interface ClientConnectionContext {
   readonly slab: Slab;
   readonly flushScheduler: FlushScheduler;
 }
 
-/** What a connection tells of itself. */
+/** The callbacks through which a connection reports its state. */
 export interface ClientConnectionEvents {
-  /** The server has greeted: it speaks HTTP/2. Once. */
+  /** Called once, when the server's first SETTINGS frame shows that it speaks HTTP/2. */
   onReady(): void;
-  /** Something came. */
+  /** Called whenever bytes arrive from the server. */
   onActivity(): void;
-  /** It takes no more streams, and will be closed when the last is over; or it is closed. Once, before streams are told. */
+  /**
+   * Called once, when the connection starts draining or closes, and so accepts no more streams. The streams are
+   * notified afterwards.
+   */
   onShutdown(reason: Error): void;
-  /** It is gone. Once, the last, after all streams were told. */
+  /** Called once, as the last event, after the connection has closed and all streams have been notified. */
   onClosed(): void;
 }
 
@@ -85,17 +92,20 @@ export class ClientConnection {
   readonly #sender: Sender<ClientStream>;
   readonly #streams: ClientStreams;
   #state: "greeting" | "open" | "leaving" | "closed" = "greeting";
-  /** Why it is leaving or closed. */
+  /** The reason why the connection is draining or closed. */
   #reason: Error | null = null;
-  /** What new streams' windows begin with. */
+  /** The initial send window of new streams. */
   #sendWindow = DEFAULT_WINDOW;
-  /** Bytes of DATA that the server may send on the whole connection. */
+  /** The remaining connection-level receive window, in bytes. */
   #receiveWindow = CONNECTION_WINDOW;
   #isReading = false;
   #isFlushScheduled = false;
   #isControlFlushScheduled = false;
 
-  /** Greets at once. @param nextId the number of the first stream, odd */
+  /**
+   * Queues the connection preface immediately.
+   * @param nextId the ID of the first stream, which must be odd
+   */
   constructor(connection: Connection, context: ClientConnectionContext, events: ClientConnectionEvents, nextId = 1) {
     this.#connection = connection;
     this.#flushScheduler = context.flushScheduler;
@@ -123,19 +133,19 @@ export class ClientConnection {
     this.#scheduleFlush();
   }
 
-  /** Where the server is, for texts. */
+  /** The server's address, for error messages. */
   get remote(): string {
     return this.#connection.remote;
   }
 
-  /** Why it takes no more streams; null while it does. */
+  /** The reason why the connection accepts no more streams, or null if it still does. */
   get reason(): Error | null {
     return this.#reason;
   }
 
   /**
-   * Begins a stream as soon as the server takes it. Not while there is a `reason`.
-   * @param request the only message; null: they are sent one by one
+   * Opens a stream as soon as the server's concurrency limit allows. Call it only while `reason` is null.
+   * @param request the only request message, or null for a streaming request
    */
   open(block: Uint8Array, request: Uint8Array | null, consumer: ResponseConsumer): ClientStream {
     const stream = new ClientStream(this, block, request, consumer);
@@ -144,12 +154,12 @@ export class ClientConnection {
     return stream;
   }
 
-  /** Asks for a sign of life. */
+  /** Sends a PING to check that the server is alive. */
   ping(): void {
     this.#sendControl(frame(FrameType.ping, Flag.none, 0, new Uint8Array(8)));
   }
 
-  /** Takes no more streams, and closes when those that the server took are over. */
+  /** Stops accepting streams, and closes the connection once the streams that the server accepted have ended. */
   drain(reason: Error): void {
     if (this.#state === "leaving" || this.#state === "closed") return;
     this.#state = "leaving";
@@ -159,17 +169,18 @@ export class ClientConnection {
     this.#failRefused(refused, reason);
   }
 
-  /** Ends it at once, and all that is on it. */
+  /** Closes the connection immediately and fails all its streams. */
   close(reason: Error): void {
     this.#end(reason);
   }
 
-  /** Sends what may be sent now. */
+  /** Writes as many queued frames as flow control allows. */
   flush(): void {
     this.#isFlushScheduled = false;
     if (this.#state === "closed") return;
     this.#sender.pump();
-    // Those that have one are out; the others are better off on another connection.
+    // Streams that got an ID were written above. The others are refused, so that they can be retried on another
+    // connection.
     if (this.#streams.areIdsExhausted) this.drain(new Error("the connection ran out of stream IDs"));
     if (!this.#sender.hasWork) return;
     this.#isFlushScheduled = true;
@@ -189,7 +200,10 @@ export class ClientConnection {
     if (this.#sender.hasStreams) this.flush();
   }
 
-  /** Requests leave with those of the same event; what is made while frames are read, when all of them were. */
+  /**
+   * Schedules a flush after the current event, so that its requests share one write. While frames are being read,
+   * `#onData` flushes instead.
+   */
   #scheduleFlush(): void {
     if (this.#isReading || this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
@@ -197,8 +211,8 @@ export class ClientConnection {
   }
 
   /**
-   * Queues bytes that are no stream's: they leave with the next request, or at the end of the turn. Nobody waits for them,
-   * and what brings them often brings a request about, too: of two writes the system makes one.
+   * Queues a control frame, which is sent with the next request or at the end of the event-loop iteration. Control
+   * frames are not urgent, and the event that causes one often causes a request too, so the delay saves a system call.
    */
   #sendControl(bytes: Uint8Array): void {
     this.#sender.queueControl(bytes);
@@ -214,7 +228,7 @@ export class ClientConnection {
     },
   };
 
-  /** What the reader calls. */
+  /** Handles one complete frame from the `FrameReader`. */
   frame(bytes: Uint8Array, at: number, length: number): void {
     if (this.#state === "closed") return;
     const type = bytes[at + 3] ?? 0;
@@ -268,7 +282,7 @@ export class ClientConnection {
 
   #onDataFrame(bytes: Uint8Array, start: number, end: number, flags: number, id: number): void {
     mustHaveStream(id, "DATA");
-    // Granted again before it can be used up: a frame is far smaller than half of the window.
+    // The window is replenished at half its size. A frame is far smaller than that, so the window never runs out.
     this.#receiveWindow -= end - start;
     if (this.#receiveWindow < CONNECTION_WINDOW / 2) {
       this.#sendControl(windowUpdateFrame(0, CONNECTION_WINDOW - this.#receiveWindow));
@@ -291,9 +305,9 @@ export class ClientConnection {
     else stream.replenish();
   }
 
-  /** What the assembly calls: a whole header block. */
+  /** Handles a complete header block from the `HeaderAssembler`. */
   headerBlock(bytes: Uint8Array, from: number, to: number, id: number, endStream: boolean): void {
-    // The block is read in any case: the tables of both ends must stay in step.
+    // Decode the block even if its stream is closed, to keep the HPACK dynamic tables of both endpoints in sync.
     const head = this.#headers.read(bytes, from, to);
     const stream = this.#streams.find(id, "HEADERS");
     if (stream === null) return;
@@ -306,7 +320,7 @@ export class ClientConnection {
     }
     if (httpStatus === null) return this.#failMalformed(stream, ErrorCode.protocolError, ":status is missing");
     if (httpStatus < 200) {
-      // What comes before the answer says nothing about it (RFC 9113 §8.1).
+      // Informational (1xx) responses are ignored (RFC 9113 §8.1).
       if (endStream) this.#failMalformed(stream, ErrorCode.protocolError, `it ends with :status ${httpStatus}`);
       return;
     }
@@ -319,7 +333,8 @@ export class ClientConnection {
     const stream = this.#streams.peek(id, "RST_STREAM");
     if (stream === null) return;
     const text = `the server ended the call with ${errorName(code)}`;
-    // So it says that it has done nothing with it (RFC 9113 §8.7), and part of an answer would say the contrary.
+    // REFUSED_STREAM guarantees that the request was not processed (RFC 9113 §8.7), unless response headers have
+    // already contradicted that.
     const isRefused = code === ErrorCode.refusedStream && !stream.hasHead;
     const mayHaveArrived = stream.mayHaveArrived && !isRefused;
     this.#close(stream, false);
@@ -342,7 +357,7 @@ export class ClientConnection {
     this.#admit();
   }
 
-  /** Also of the streams that are open, whose windows may so become negative (RFC 9113 §6.9.2). */
+  /** Applies a new initial window size, also to open streams, whose windows may become negative (RFC 9113 §6.9.2). */
   #resizeWindows(size: number): void {
     const difference = size - this.#sendWindow;
     this.#sendWindow = size;
@@ -390,7 +405,7 @@ export class ClientConnection {
     this.#closeIfDrained();
   }
 
-  /** Lets those begin that the server takes. */
+  /** Starts waiting streams, up to the server's concurrency limit. */
   #admit(): void {
     if (this.#state !== "open") return;
     for (let stream = this.#streams.admit(); stream !== null; stream = this.#streams.admit()) {
@@ -400,7 +415,7 @@ export class ClientConnection {
     }
   }
 
-  /** What streams call. */
+  /** The `ClientStreamHost` methods start here. This one schedules a stream that has data to send. */
   queued(stream: ClientStream): void {
     if (!stream.isAdmitted) return;
     this.#sender.schedule(stream);
@@ -417,15 +432,15 @@ export class ClientConnection {
     this.#close(stream, true);
   }
 
-  /** The answer is whole. */
+  /** Closes a stream whose response is complete. */
   #finish(stream: ClientStream, last: ResponseHead | null): void {
-    // Nobody listens to the rest of the request; a server that did not say so itself must not wait for it.
+    // The rest of the request is no longer needed. Reset the stream, so that the server does not wait for it.
     if (!stream.localEnded) this.#sendControl(resetStreamFrame(stream.id, ErrorCode.noError));
     this.#close(stream, false);
     stream.consumer.ended(last);
   }
 
-  /** The server did something wrong that concerns one stream only (RFC 9113 §5.4.2). */
+  /** Resets and fails one stream after a stream error by the server (RFC 9113 §5.4.2). */
   #failMalformed(stream: ClientStream, code: ErrorCode, detail: string): void {
     this.#sendControl(resetStreamFrame(stream.id, code));
     const { mayHaveArrived } = stream;
@@ -445,7 +460,7 @@ export class ClientConnection {
     if (this.#state === "leaving" && this.#streams.size === 0) this.#end(this.#reason ?? new Error("closed"));
   }
 
-  /** An acknowledgement, as many as the server asks for. */
+  /** Queues an acknowledgement. The server controls how many are needed, so the queue is bounded. */
   #sendAck(bytes: Uint8Array): void {
     if (this.#sender.queuedControlFrames > MAX_QUEUED_CONTROL_FRAMES)
       throw excessiveLoadError("the peer keeps sending frames without reading the replies");
@@ -461,13 +476,13 @@ export class ClientConnection {
     );
   }
 
-  /** The server broke a rule that concerns the whole connection (RFC 9113 §5.4.1). */
+  /** Sends GOAWAY and closes the connection after a connection error (RFC 9113 §5.4.1) or an internal error. */
   #fail(error: unknown): void {
     const isPeerError = error instanceof ConnectionError;
     const text = isPeerError ? error.message : `internal error: ${String(error)}`;
     this.#sender.queueControl(goAwayFrame(0, isPeerError ? error.code : ErrorCode.internalError, text));
     this.#sender.pump();
-    // What it sent instead of a greeting, read as frames, would only mislead.
+    // If the handshake failed, the bytes were probably not HTTP/2 frames, so the detailed error would be misleading.
     if (this.#state === "greeting") return this.#end(new Error("the endpoint does not speak HTTP/2", { cause: error }));
     this.#end(new Error(isPeerError ? `HTTP/2 protocol error from the server: ${text}` : text, { cause: error }));
   }
@@ -480,7 +495,7 @@ export class ClientConnection {
     this.#connection.destroy();
     if (!wasDraining) this.#events.onShutdown(reason);
     for (const stream of this.#streams.takeAll()) {
-      // Given up by who was told before it.
+      // The failure handler of an earlier stream may have cancelled this one.
       if (stream.isClosed) continue;
       const { mayHaveArrived } = stream;
       stream.close();

@@ -1,53 +1,57 @@
 /**
- * One request and its answer, as the client's end of a connection keeps it (RFC 9113 §5).
+ * The client's state for one request and its response (RFC 9113 §5).
  *
- *     waiting ──▶ admitted ──▶ begun ──▶ closed: the answer is whole
- *        │  the server takes   its HEADERS  ▲
- *        │  another stream     are out      │
- *        └───────────┴─────────────┴────────┘ cancelled, refused, reset, or the connection is lost
+ *     waiting ──▶ admitted ──▶ started ──▶ closed: the response is complete
+ *        │  within the server's   HEADERS    ▲
+ *        │  concurrency limit     sent       │
+ *        └───────────┴─────────────┴─────────┘ cancelled, refused, reset, or the connection is lost
  *
- * Until its first message is out as a whole, and when the server refused it, nobody can have acted on it:
- * `mayHaveArrived`.
+ * The server cannot have processed the request before its first message is completely sent, or if it refused the
+ * stream. `mayHaveArrived` is false in both cases.
  */
 import { Flag } from "../http2/frames.ts";
 import { Outgoing } from "../http2/outgoing.ts";
 import type { ResponseHead } from "./response-headers.ts";
 
-/** Bytes of DATA that a server may have on their way to one stream. */
+/** The receive window of each stream, in bytes. */
 export const STREAM_WINDOW: number = 1 << 20;
 
-/** Why there is no whole answer. */
+/** Describes why a stream ended without a complete response. */
 export interface StreamFault {
   /**
-   * `lost`: the connection is gone, or takes the stream no more. `reset`: the server ended it. `malformed`: the answer
-   * broke the rules.
+   * - `lost`: the connection closed or no longer accepts the stream.
+   * - `reset`: the server sent RST_STREAM.
+   * - `malformed`: the response violated the protocol.
    */
   readonly type: "lost" | "reset" | "malformed";
   readonly text: string;
-  /** That of a reset; 0 for the others. */
+  /** The RST_STREAM error code for `reset`, otherwise 0. */
   readonly code: number;
-  /** False: the request certainly was not and will not be acted on. */
+  /** False only if the server has not processed the request and never will. */
   readonly mayHaveArrived: boolean;
 }
 
-/** Who is given an answer. After `ended` or `failed`, of which one comes once, nothing else does. */
+/** Receives a response. The last call is either `ended` or `failed`. */
 export interface ResponseConsumer {
-  /** The header block in front of the messages. */
+  /** Receives the response headers, which precede the messages. */
   head(head: ResponseHead): void;
-  /** Bytes of the body: those of `bytes` from `from` up to `to`. They may be kept. */
+  /** Receives the body bytes from `from` up to `to`. The consumer may retain them. */
   received(bytes: Uint8Array, from: number, to: number): void;
-  /** The answer is whole. The block behind the messages, or the only one; null: there was none behind the messages. */
+  /**
+   * Reports that the response is complete. `last` is the trailers or a trailers-only response, or null if the stream
+   * ended without trailers.
+   */
   ended(last: ResponseHead | null): void;
   failed(fault: StreamFault): void;
 }
 
-/** What a stream asks of its connection. */
+/** The part of the connection that a stream depends on. */
 export interface ClientStreamHost {
-  /** There is something to send. */
+  /** Reports that the stream has data to send. */
   queued(stream: ClientStream): void;
-  /** Lets the server send so many more bytes. */
+  /** Increases the stream's receive window by `bytes`. */
   grant(stream: ClientStream, bytes: number): void;
-  /** Ends it on our side. */
+  /** Closes the stream, and resets it if its headers were sent. */
   cancel(stream: ClientStream): void;
 }
 
@@ -55,19 +59,19 @@ export class ClientStream extends Outgoing<ClientStream> {
   /** The header block of the request. */
   readonly block: Uint8Array;
   readonly consumer: ResponseConsumer;
-  /** Bytes of DATA that the server may send. */
+  /** The remaining receive window, in bytes. */
   receiveWindow: number = STREAM_WINDOW;
-  /** The last frame of the request is out. */
+  /** True once the last frame of the request has been sent. */
   localEnded = false;
-  /** The header block in front of the messages has come. */
+  /** True once the response headers have arrived. */
   hasHead = false;
   isAdmitted = false;
-  /** The server has said that it does not look at it. */
+  /** True if the stream was refused during shutdown, so the server will not process it. */
   isRefused = false;
   readonly #host: ClientStreamHost;
   #isPaused = false;
 
-  /** @param request the only message; null: messages are sent one by one, and we never end first */
+  /** @param request the only request message, or null for a streaming request, which the client never half-closes */
   constructor(host: ClientStreamHost, block: Uint8Array, request: Uint8Array | null, consumer: ResponseConsumer) {
     super(0, 0);
     this.#host = host;
@@ -82,7 +86,7 @@ export class ClientStream extends Outgoing<ClientStream> {
     return this.sentMessages > 0 && !this.isRefused;
   }
 
-  /** Queues a message; dropped if the stream is over. */
+  /** Queues a message, or drops it if the stream is closed. */
   send(message: Uint8Array): void {
     if (this.isClosed) return;
     this.enqueue(message);
@@ -93,7 +97,7 @@ export class ClientStream extends Outgoing<ClientStream> {
     if (!this.isClosed) this.#host.cancel(this);
   }
 
-  /** Lets the server send no more than it was allowed already. */
+  /** Stops granting receive window. The server can still use the window that it already has. */
   pause(): void {
     this.#isPaused = true;
   }
@@ -103,13 +107,13 @@ export class ClientStream extends Outgoing<ClientStream> {
     this.replenish();
   }
 
-  /** After bytes have come: allows as many again, now and then. */
+  /** Refills the receive window once half of it is used, unless the stream is paused. */
   replenish(): void {
     if (this.#isPaused || this.isClosed || this.receiveWindow > STREAM_WINDOW / 2) return;
     this.#host.grant(this, STREAM_WINDOW - this.receiveWindow);
   }
 
-  /** This many bytes will come: allows them at once, instead of piece by piece. */
+  /** Grows the receive window to at least `bytes`, so that a large message needs only one WINDOW_UPDATE. */
   expect(bytes: number): void {
     const missing = bytes - this.receiveWindow;
     if (missing > 0 && !this.#isPaused && !this.isClosed) this.#host.grant(this, missing);

@@ -1,7 +1,7 @@
 /**
- * The streams of a client's connection, from their beginning to their end.
+ * Tracks the streams of a client connection.
  *
- *     waiting: the server takes no more at once ──▶ admitted: with a number ──▶ removed; the last are remembered
+ *     waiting (at the server's concurrency limit) ──▶ admitted (has an ID) ──▶ removed (recent IDs are remembered)
  */
 import { ConnectionError, mustNotBeIdle, protocolError } from "../http2/errors.ts";
 import { ErrorCode, MAX_STREAM_ID } from "../http2/frames.ts";
@@ -10,25 +10,25 @@ import { Streams } from "../http2/streams.ts";
 import type { ClientStream } from "./client-stream.ts";
 
 export class ClientStreams {
-  /** So many the server takes at once. */
+  /** The server's SETTINGS_MAX_CONCURRENT_STREAMS. */
   maxConcurrent: number = Number.POSITIVE_INFINITY;
   readonly #waiting = new LinkedQueue<ClientStream>();
   readonly #admitted = new Streams<ClientStream>();
   #nextId: number;
-  /** The server takes no later ones. */
+  /** The last stream ID in the server's GOAWAY. The server does not process streams with higher IDs. */
   #lastAcceptedId = MAX_STREAM_ID;
 
-  /** @param nextId the number of the first stream, odd */
+  /** @param nextId the ID of the first stream, which must be odd */
   constructor(nextId: number) {
     this.#nextId = nextId;
   }
 
-  /** Admitted ones. */
+  /** The number of admitted streams. */
   get size(): number {
     return this.#admitted.size;
   }
 
-  /** There are no more numbers. */
+  /** True if no stream IDs are left. */
   get areIdsExhausted(): boolean {
     return this.#nextId > MAX_STREAM_ID;
   }
@@ -37,7 +37,9 @@ export class ClientStreams {
     this.#waiting.push(stream);
   }
 
-  /** The next one that may begin, in the order in which they came; null: none may, or none waits. */
+  /**
+   * Assigns an ID to the oldest waiting stream and returns it. Returns null if no stream is waiting or none may start.
+   */
   admit(): ClientStream | null {
     if (this.areIdsExhausted || this.#admitted.size >= this.maxConcurrent) return null;
     const stream = this.#waiting.shift();
@@ -50,7 +52,7 @@ export class ClientStreams {
     return stream;
   }
 
-  /** Admitted ones. */
+  /** Returns the admitted streams. */
   all(): ClientStream[] {
     return this.#admitted.all();
   }
@@ -60,8 +62,8 @@ export class ClientStreams {
   }
 
   /**
-   * Whose answer goes on with a frame. Null: it is over, and the frame came too late.
-   * @throws ConnectionError if the frame may not come at all
+   * Returns the stream for a DATA or HEADERS frame, or null if the stream is closed and the late frame can be ignored.
+   * @throws ConnectionError if the stream was never opened, or the server has already ended it
    */
   find(id: number, name: string): ClientStream | null {
     const stream = this.peek(id, name);
@@ -69,7 +71,10 @@ export class ClientStreams {
     throw new ConnectionError(ErrorCode.streamClosed, `${name} for stream ${id}, which the server had ended`);
   }
 
-  /** Whom a frame is about that may come at any time. Null: it is over. @throws ConnectionError if it was not opened */
+  /**
+   * Returns the stream for a frame that may also arrive after the stream has closed, or null if it has closed.
+   * @throws ConnectionError if the stream was never opened
+   */
   peek(id: number, name: string): ClientStream | null {
     const stream = this.#admitted.get(id);
     if (stream === null) mustNotBeIdle(id, this.#admitted.lastId, name);
@@ -77,12 +82,15 @@ export class ClientStreams {
     return stream;
   }
 
-  /** The server takes no streams behind that one; a later GOAWAY cannot take that back (RFC 9113 §6.8). */
+  /** Records the last stream ID of a GOAWAY. A later GOAWAY cannot increase it (RFC 9113 §6.8). */
   setLastAcceptedId(id: number): void {
     this.#lastAcceptedId = Math.min(id, this.#lastAcceptedId);
   }
 
-  /** Ends those, and returns them, that the server certainly does not look at any more when no others begin. */
+  /**
+   * Closes and returns the streams that the server will never process: those not yet sent, and those above the last
+   * stream ID of its GOAWAY.
+   */
   removeRefused(): ClientStream[] {
     const refused = this.all().filter((stream) => !stream.headersSent || stream.id > this.#lastAcceptedId);
     for (const { id } of refused) this.remove(id, true);
@@ -94,7 +102,7 @@ export class ClientStreams {
     return refused;
   }
 
-  /** All, for the connection is gone. */
+  /** Returns all streams and empties the wait queue. Called when the connection closes. */
   takeAll(): ClientStream[] {
     return [...this.all(), ...this.#removeWaiting()];
   }

@@ -1,4 +1,7 @@
-/** The deadlines of a client's calls, on one timer: most calls are over long before, and a timer for each would cost more. */
+/**
+ * Enforces the deadlines of a client's calls with a single timer. Most calls finish long before their deadline, so a
+ * timer per call would be wasteful.
+ */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { MAX_TIMER_MS } from "../../arguments/times.ts";
 import type { LinkedQueue } from "../http2/linked-queue.ts";
@@ -8,16 +11,16 @@ export class Deadlines {
   readonly #clock: Clock;
   readonly #open: LinkedQueue<ClientCall>;
   #timer: Scheduled | null = null;
-  /** When the timer runs out, ms on the clock: not later than the first deadline, perhaps earlier. */
+  /** The clock time in ms at which the timer fires. It is never later than the earliest deadline. */
   #firesAt = Number.POSITIVE_INFINITY;
 
-  /** @param open all calls that are not over */
+  /** @param open the calls in flight */
   constructor(clock: Clock, open: LinkedQueue<ClientCall>) {
     this.#clock = clock;
     this.#open = open;
   }
 
-  /** One more call has to be over by then. */
+  /** Registers the deadline of a new call. */
   add(deadline: number, now: number): void {
     if (deadline < this.#firesAt) this.#startTimer(deadline, now);
   }
@@ -30,7 +33,8 @@ export class Deadlines {
   #startTimer(at: number, now: number): void {
     this.#timer?.cancel();
     this.#firesAt = at;
-    // Answers that came while this process stood still are read before anybody is told that there were none.
+    // The check is deferred until after pending IO, so that responses that arrived during an event-loop stall do not
+    // count as timeouts.
     const delayMs = Math.min(Math.max(1, at - now), MAX_TIMER_MS);
     this.#timer = this.#clock.after(delayMs, () => this.#clock.soon(() => this.#check()));
   }

@@ -1,4 +1,4 @@
-/** The client against our own server, in memory: whatever calls are made, and however the bytes between them are cut. */
+/** Connects the client to our own server in memory, with the bytes between them split into arbitrary chunks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -70,7 +70,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   fc.record({ type: fc.constant("turn" as const) }),
 );
 
-test("every call is answered as it should be, or given up and never heard of", () => {
+test("every call gets its expected response, or is cancelled and receives no events", () => {
   fc.assert(
     fc.property(
       fc.array(action, { maxLength: 25, size: "max" }),
@@ -102,7 +102,7 @@ test("every call is answered as it should be, or given up and never heard of", (
             checks.push(() => assert.equal(recorder.outcome, step.isCancelled ? "in flight" : done));
           }
         }
-        // Streams hold their places until they are given up.
+        // An open stream occupies a concurrency slot until its check cancels it.
         for (const check of checks) {
           pair.server.clock.runImmediates();
           check();
@@ -118,7 +118,7 @@ test("every call is answered as it should be, or given up and never heard of", (
   );
 });
 
-test("a server that stops lets calls finish that it took, and the client goes by itself", async () => {
+test("a graceful server shutdown lets accepted calls finish, and the client then closes the connection", async () => {
   const pair = new Pair({}, () => 1_000);
   const { clock, grpcServer: server, held } = pair.server;
   const { recorder } = pair.call("Hold", "a");
@@ -133,7 +133,7 @@ test("a server that stops lets calls finish that it took, and the client goes by
   await closed;
 });
 
-test("a server that is cut ends calls that may have arrived, and its deadline is the client's", () => {
+test("a call expires on both sides at its deadline, and an abrupt server shutdown fails the rest as possibly arrived", () => {
   const pair = new Pair({}, () => 1_000);
   const { clock } = pair.server;
   const late = pair.call("Hold", "a", 1_000);

@@ -4,7 +4,7 @@ import { DEFAULT_WINDOW, ErrorCode, FrameType, Setting } from "../http2/frames.t
 import { prefixed } from "../testing/raw-client.ts";
 import { TestClient } from "./testing/test-client.ts";
 
-test("a request waits for its stream's window, byte by byte if it must, its prefix too; only then it may have arrived", () => {
+test("a request and its prefix obey the stream window byte by byte, and may have arrived only once fully sent", () => {
   const t = new TestClient([[Setting.initialWindowSize, 0]]);
   const { recorder } = t.call("hello");
   const request = t.server.request(1);
@@ -23,7 +23,7 @@ test("a request waits for its stream's window, byte by byte if it must, its pref
   assert.equal(unsent.recorder.outcome, "lost, not arrived");
 });
 
-test("requests share the connection's window in turn", () => {
+test("requests share the connection window round-robin", () => {
   const t = new TestClient([[Setting.initialWindowSize, 1 << 20]]);
   t.begin("x".repeat(100_000));
   t.begin("y".repeat(100_000));
@@ -55,7 +55,7 @@ test("a changed SETTINGS_INITIAL_WINDOW_SIZE changes the windows of open streams
   assert.equal(request.isEnded, true);
 });
 
-test("frames are as large as the server takes them", () => {
+test("DATA frames are as large as the server's SETTINGS_MAX_FRAME_SIZE allows", () => {
   for (const [settings, frames] of [
     [[], 4],
     [[[Setting.maxFrameSize, 20_000]], 3],
@@ -67,7 +67,7 @@ test("frames are as large as the server takes them", () => {
   }
 });
 
-test("a large answer is allowed as a whole once its length is known, and the connection never starves", () => {
+test("a large response is granted its whole stream window once its length is known, and the connection window is replenished", () => {
   const t = new TestClient([], { maxMessageBytes: 64 << 20 });
   const { recorder } = t.call("a");
   const size = 40 << 20;
@@ -86,7 +86,7 @@ test("a large answer is allowed as a whole once its length is known, and the con
   assert.ok(granted >= 8 << 20, `${granted} bytes are left of the connection's window`);
 });
 
-test("a stream's window is filled up again while messages come", () => {
+test("the stream window is replenished as messages arrive", () => {
   const t = new TestClient();
   const { recorder } = t.stream();
   t.server.head(1);
@@ -96,7 +96,7 @@ test("a stream's window is filled up again while messages come", () => {
   assert.ok(t.server.granted(1) >= 199 * 16_005 - (1 << 20));
 });
 
-test("as many calls are under way as the server takes; the others wait, in their order, and do not fail", () => {
+test("calls above SETTINGS_MAX_CONCURRENT_STREAMS wait in order instead of failing", () => {
   const t = new TestClient([[Setting.maxConcurrentStreams, 2]]);
   const calls = ["a", "b", "c", "d", "e"].map((text) => t.begin(text));
   t.clock.runImmediates();
@@ -104,7 +104,7 @@ test("as many calls are under way as the server takes; the others wait, in their
   t.server.respond(3, "b!");
   assert.deepEqual(t.server.streamIds, [1, 3, 5]);
   assert.deepEqual(t.server.request(5).texts, ["c"]);
-  // Given up, and reset: both make room.
+  // Both a cancellation and a reset free a slot.
   calls[0]?.call.cancel();
   t.clock.runImmediates();
   assert.deepEqual(t.server.request(7).texts, ["d"]);
@@ -118,7 +118,7 @@ test("as many calls are under way as the server takes; the others wait, in their
   );
 });
 
-test("more streams may be taken later, or none for a while", () => {
+test("calls wait while SETTINGS_MAX_CONCURRENT_STREAMS is 0, and start when it is raised", () => {
   const t = new TestClient([[Setting.maxConcurrentStreams, 0]]);
   const [one, other] = [t.call("a"), t.call("b")];
   assert.deepEqual(t.server.streamIds, []);
@@ -128,7 +128,7 @@ test("more streams may be taken later, or none for a while", () => {
   assert.deepEqual([t.server.streamIds, other.recorder.messages], [[1], ["b!"]]);
 });
 
-test("what waits for its turn is late in time, too, and certainly has not arrived", () => {
+test("a call that is waiting for a stream slot expires at its deadline, and is reported as not arrived", () => {
   const t = new TestClient([[Setting.maxConcurrentStreams, 1]]);
   const stream = t.stream();
   const { recorder } = t.call("a", 100);
@@ -139,7 +139,7 @@ test("what waits for its turn is late in time, too, and certainly has not arrive
   assert.deepEqual(t.server.streamIds, [1]);
 });
 
-test("nothing is written while the system takes nothing, all of it then; what never left has not arrived", () => {
+test("calls are held back until a blocked socket drains, and a call that was never written is reported as not arrived", () => {
   const t = new TestClient();
   const { wire } = t.server;
   wire.isStalled = true;

@@ -1,14 +1,18 @@
 /**
- * The client's side of gRPC, on one connection (gRPC over HTTP/2, RFC 9113, RFC 7541).
+ * A gRPC client on one connection (gRPC over HTTP/2, RFC 9113, RFC 7541).
  *
  *     caller ─▶ client-call ─▶ client-stream ─▶ http2/sender ─▶ connection
  *       ▲            │ deadlines, messages, status     request-blocks: header blocks, each encoded once
  *       └────────────┴──── client-connection ◀── http2/frame-reader, hpack/
  *
- * It exists for the same reason as the server's (`server.ts`): a call costs a library more than all that a member and we do
- * for it. It promises that each call ends, with what the server said or with why it said nothing, and whether the request
- * may have arrived; that calls of one event leave in one write; and that answers which came in time are not taken for
- * late. It does not repeat calls, connects to nobody, and must not know what messages mean.
+ * Like the server (`server.ts`), it exists because a gRPC library costs more per call than all the other work of the
+ * client and the member. It guarantees that:
+ *
+ * - Every call ends, either with the server's status or with a fault that states whether the request may have arrived.
+ * - Calls made during one event are sent in one write.
+ * - A response that arrived before the deadline is not reported as a timeout.
+ *
+ * It does not retry calls or open connections, and must not depend on the content of messages.
  */
 import type { Clock, Connection } from "../../../environment.ts";
 import { LinkedQueue } from "../http2/linked-queue.ts";
@@ -20,22 +24,25 @@ import { type Metadata, RequestBlocks } from "./request-blocks.ts";
 
 export interface GrpcClientOptions {
   readonly clock: Clock;
-  /** Shared by all clients of a program. */
+  /** State shared by all clients of a process. */
   readonly context: ClientConnectionContext;
   readonly scheme: "http" | "https";
-  /** Whom we mean to talk to: host and port, as the server's certificate and proxies know it. */
+  /** The `:authority` of requests: the host and port by which the server's certificate and proxies identify it. */
   readonly authority: string;
-  /** Bytes of the largest message taken. */
+  /** The maximum size of a received message, in bytes. */
   readonly maxMessageBytes: number;
-  /** With calls under way, a connection on which nothing came for this long is pinged, ms. */
+  /** While calls are in flight, the client sends a PING after receiving nothing for this long. */
   readonly keepaliveTimeMs: number;
-  /** And given up when nothing comes for this long then, ms. */
+  /** The client closes the connection if it receives nothing for this long after a PING. */
   readonly keepaliveTimeoutMs: number;
-  /** The server has greeted. Once, unless it is over before. */
+  /** Called once when the server's first SETTINGS frame arrives, unless the connection closes first. */
   readonly onReady: () => void;
-  /** It takes no more calls, for the reason that is given. Once, before calls are told, and later than the constructor. */
+  /**
+   * Called once when the client stops accepting calls. It runs before the calls are notified, and never from the
+   * constructor.
+   */
   readonly onShutdown: (reason: Error) => void;
-  /** Told when a call is under way after none was, and the other way round. */
+  /** Called when the number of calls in flight changes from or to zero. */
   readonly onBusyChange?: (isBusy: boolean) => void;
 }
 
@@ -49,7 +56,7 @@ export class GrpcClient implements CallHost {
   readonly #keepalive: Keepalive;
   readonly #connection: ClientConnection;
 
-  /** Greets at once. */
+  /** Queues the connection preface immediately. */
   constructor(connection: Connection, options: GrpcClientOptions) {
     const {
       clock,
@@ -86,14 +93,14 @@ export class GrpcClient implements CallHost {
     });
   }
 
-  /** Why it takes no more calls; null while it does. */
+  /** The reason why the client accepts no more calls, or null if it still does. */
   get reason(): Error | null {
     return this.#connection.reason;
   }
 
   /**
-   * A call with one message each way. Not while there is a `reason`.
-   * @param timeoutMs from now on, above 0
+   * Starts a unary call. Call it only while `reason` is null.
+   * @param timeoutMs the time until the deadline, which must be positive
    * @throws QuorateError INVALID_ARGUMENT for metadata that cannot be sent
    */
   call(path: string, request: Uint8Array, timeoutMs: number, metadata: Metadata, events: CallEvents): ClientCall {
@@ -101,7 +108,7 @@ export class GrpcClient implements CallHost {
   }
 
   /**
-   * A call with a stream of messages each way, without a deadline. Not while there is a `reason`.
+   * Starts a streaming call, which has no deadline. Call it only while `reason` is null.
    * @param request the only request of a server-streaming call
    * @throws QuorateError INVALID_ARGUMENT for metadata that cannot be sent
    */
@@ -109,17 +116,20 @@ export class GrpcClient implements CallHost {
     return this.#startCall(path, request, Number.POSITIVE_INFINITY, metadata, events, false);
   }
 
-  /** Takes no more calls, and closes when those that the server took are over; the others fail as certainly not arrived. */
+  /**
+   * Stops accepting calls, and closes once the calls that the server accepted have ended. The other calls fail with
+   * `mayHaveArrived` false.
+   */
   retire(reason: Error): void {
     this.#connection.drain(reason);
   }
 
-  /** Ends it at once, and all calls. */
+  /** Closes the connection immediately and fails all calls. */
   close(reason: Error): void {
     this.#connection.close(reason);
   }
 
-  /** What calls call. */
+  /** Removes a finished call, and reports the client as idle if it was the last. */
   onCallEnded(call: ClientCall): void {
     if (call.queue === null) return;
     this.#openCalls.remove(call);

@@ -1,15 +1,16 @@
 /**
- * Whether a connection still stands while somebody waits for it: when nothing was heard for long, the server is pinged,
- * and when nothing is heard then, the connection is given up. Servers take it amiss when they are pinged while there is
- * no call, or more often than every five minutes or seconds (gRPC's "client-side keepalive").
+ * Detects a dead connection while calls are in flight (gRPC's "client-side keepalive"). After a period of silence the
+ * client sends a PING, and it closes the connection if nothing arrives in time. Servers penalize pings on a connection
+ * without calls, and pings more frequent than their minimum interval (five minutes by default in gRPC, five seconds in
+ * etcd).
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 
 export interface KeepaliveOptions {
   readonly clock: Clock;
-  /** How long it may be silent until it is pinged, ms. */
+  /** How long the connection may be silent before a PING is sent. */
   readonly timeMs: number;
-  /** And then, until it is given up, ms. */
+  /** How long to wait for any data after a PING before the connection counts as dead. */
   readonly timeoutMs: number;
   readonly isNeeded: () => boolean;
   readonly ping: () => void;
@@ -18,12 +19,14 @@ export interface KeepaliveOptions {
 
 export class Keepalive {
   readonly #options: KeepaliveOptions;
-  /** Nobody waited before. */
+  /** The time at which the client last went from idle to having calls in flight. */
   #neededSince = 0;
   #lastReceivedAt: number;
-  /** It was pinged, and nothing came since. */
+  /** True if a PING was sent and nothing has arrived since. */
   #isPingOutstanding = false;
-  /** Runs on when nobody waits any more, and ends by itself: calls come and go more often. */
+  /**
+   * The timer is left to expire when the client becomes idle, because calls start and end far more often than it fires.
+   */
   #timer: Scheduled | null = null;
 
   constructor(options: KeepaliveOptions) {
@@ -31,14 +34,14 @@ export class Keepalive {
     this.#lastReceivedAt = options.clock.now();
   }
 
-  /** Somebody waits, after nobody did. */
+  /** Starts monitoring. Called when an idle client starts a call. */
   start(): void {
     const { clock, timeMs } = this.#options;
     this.#neededSince = clock.now();
     if (this.#timer === null) this.#startTimer(timeMs);
   }
 
-  /** Something came. */
+  /** Records that bytes arrived from the server. */
   recordActivity(): void {
     this.#lastReceivedAt = this.#options.clock.now();
     this.#isPingOutstanding = false;
@@ -62,12 +65,13 @@ export class Keepalive {
     if (silentMs < timeMs) return this.#startTimer(timeMs - silentMs);
     this.#isPingOutstanding = true;
     ping();
-    // What came while this process stood still is read first: it says more than the time that has passed.
+    // The check is deferred until after pending IO, because data that arrived during an event-loop stall proves that
+    // the server is alive.
     this.#timer = clock.after(timeoutMs, () => clock.soon(() => this.#checkPingTimeout()));
   }
 
   #checkPingTimeout(): void {
-    // Closed meanwhile.
+    // The connection was closed in the meantime.
     if (this.#timer === null) return;
     if (this.#isPingOutstanding) return this.#options.onTimeout();
     this.#check();

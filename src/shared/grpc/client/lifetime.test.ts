@@ -10,7 +10,7 @@ import type { ResponseConsumer } from "./client-stream.ts";
 import { RawServer } from "./testing/raw-server.ts";
 import { TestClient } from "./testing/test-client.ts";
 
-test("the server has greeted with its first SETTINGS", () => {
+test("the client becomes ready once, on the server's first SETTINGS", () => {
   const t = new TestClient(null);
   assert.equal(t.readyCount, 0);
   t.server.sendPreface();
@@ -18,7 +18,7 @@ test("the server has greeted with its first SETTINGS", () => {
   assert.deepEqual([t.readyCount, t.client.reason], [1, null]);
 });
 
-test("GOAWAY: what the server took is finished, the rest certainly has not arrived, and none is begun any more", () => {
+test("after GOAWAY, accepted calls finish, the others fail as not arrived, and no new stream is opened", () => {
   const t = new TestClient();
   const [accepted, late] = [t.call("a"), t.call("b")];
   const unsent = t.begin("c");
@@ -38,7 +38,7 @@ test("GOAWAY: what the server took is finished, the rest certainly has not arriv
   assert.deepEqual([t.shutdownReasons.length, t.clock.pending, t.busy.at(-1)], [1, 0, false]);
 });
 
-test("GOAWAY in two steps: the second says which was the last", () => {
+test("in a two-phase GOAWAY, the second frame sets the last accepted stream", () => {
   const t = new TestClient();
   const calls = [t.call("a"), t.call("b"), t.call("c")];
   t.server.goAway(MAX_STREAM_ID);
@@ -47,7 +47,7 @@ test("GOAWAY in two steps: the second says which was the last", () => {
     [false, false, false],
   );
   t.server.goAway(3);
-  // It may not become later again.
+  // A later GOAWAY cannot increase the last stream ID.
   t.server.goAway(5);
   assert.deepEqual(
     calls.map(({ recorder }) => recorder.outcome),
@@ -62,14 +62,14 @@ test("GOAWAY in two steps: the second says which was the last", () => {
   assert.equal(t.shutdownReasons.length, 1);
 });
 
-test("GOAWAY without calls ends the connection at once, and says why", () => {
+test("GOAWAY on an idle connection closes it immediately and reports the reason", () => {
   const t = new TestClient();
   t.server.goAway(0, ErrorCode.enhanceYourCalm, "too_many_pings");
   assert.match(t.shutdownReasons[0]?.message ?? "", /ENHANCE_YOUR_CALM too_many_pings/);
   assert.ok(t.server.wire.isClosed);
 });
 
-test("a stream on a connection that ends goes on sending", () => {
+test("an accepted stream can still send after GOAWAY", () => {
   const t = new TestClient();
   const { call, recorder } = t.stream();
   t.server.goAway(1);
@@ -80,7 +80,7 @@ test("a stream on a connection that ends goes on sending", () => {
   assert.ok(t.server.wire.isClosed);
 });
 
-test("who is told that it is over may close it at once: what was not taken has still not arrived", () => {
+test("closing the client from onShutdown still reports calls that the server did not accept as not arrived", () => {
   const t = new TestClient();
   t.onShutdown = () => t.client.close(new Error("closed"));
   const [accepted, late] = [t.call("a"), t.call("b")];
@@ -88,7 +88,7 @@ test("who is told that it is over may close it at once: what was not taken has s
   assert.deepEqual([accepted.recorder.outcome, late.recorder.outcome], ["lost, may have arrived", "lost, not arrived"]);
 });
 
-test("a connection that is lost ends all calls, and says why; it is told first", () => {
+test("a lost connection calls onShutdown first, then fails all calls with the cause", () => {
   const t = new TestClient();
   const sent = t.call("a");
   const { recorder } = t.stream();
@@ -105,7 +105,7 @@ test("a connection that is lost ends all calls, and says why; it is told first",
   assert.deepEqual([t.shutdownReasons.length, t.clock.pending], [1, 0]);
 });
 
-test("of calls that end together, one may give up another", () => {
+test("when the connection closes, the failure handler of one call can cancel another call", () => {
   const t = new TestClient();
   const one = t.call("a");
   const other = t.call("b");
@@ -118,7 +118,7 @@ test("of calls that end together, one may give up another", () => {
   assert.deepEqual([one.recorder.outcome, other.recorder.outcome], ["lost, may have arrived", "in flight"]);
 });
 
-test("close ends all at once", () => {
+test("close fails all calls immediately, and a second close has no effect", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.client.close(new Error("closed"));
@@ -127,7 +127,7 @@ test("close ends all at once", () => {
   assert.deepEqual([t.shutdownReasons.length, t.client.reason?.message], [1, "closed"]);
 });
 
-test("retired, it finishes what it has begun", () => {
+test("a retired client finishes its calls in flight, then closes", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.client.retire(new Error("enough"));
@@ -135,7 +135,7 @@ test("retired, it finishes what it has begun", () => {
   assert.deepEqual([recorder.messages, t.server.wire.isClosed], [["b"], true]);
 });
 
-test("a call without an answer ends when its time is over", () => {
+test("a call without a response expires at its deadline and resets its stream", () => {
   const t = new TestClient();
   const { recorder } = t.call("a", 1_000);
   t.clock.advance(999);
@@ -146,7 +146,7 @@ test("a call without an answer ends when its time is over", () => {
   assert.equal(t.server.request(1).reset, ErrorCode.cancel);
 });
 
-test("each call has its own time, in whatever order they began; those without one have none", () => {
+test("each call expires at its own deadline regardless of start order, and a stream does not expire", () => {
   const t = new TestClient();
   const stream = t.stream();
   const times = [3_000, 500, 2_000, 500, 1_000];
@@ -161,10 +161,10 @@ test("each call has its own time, in whatever order they began; those without on
   assert.equal(stream.recorder.isEnded, false);
 });
 
-test("an answer that came while the process stood still is no late one, and a pong neither", () => {
+test("a response or PING acknowledgement that arrived during an event-loop stall does not count as a timeout", () => {
   const t = new TestClient();
   const { recorder } = t.call("a", 30_000);
-  // Timers run before what came is read: what a timer has put off to the end of the turn comes behind that.
+  // Timers run before pending input is read, but work that a timer defers to the end of the iteration runs after it.
   t.clock.advance(10_000);
   assert.equal(t.server.count(FrameType.ping), 1);
   t.clock.stall(40_000, () => {
@@ -174,7 +174,7 @@ test("an answer that came while the process stood still is no late one, and a po
   assert.deepEqual([recorder.messages, t.shutdownReasons.length], [["b"], 0]);
 });
 
-test("with calls under way, a silent server is pinged, and given up when it says nothing", () => {
+test("with calls in flight, the client pings a silent server and disconnects if it does not respond", () => {
   const t = new TestClient();
   const { recorder } = t.stream();
   t.clock.advance(9_999);
@@ -182,7 +182,7 @@ test("with calls under way, a silent server is pinged, and given up when it says
   t.clock.advance(1);
   assert.equal(t.server.count(FrameType.ping), 1);
   t.clock.advance(4_999);
-  // Anything is a sign of life.
+  // Any frame shows that the server is alive.
   t.server.head(1);
   t.clock.advance(1);
   t.clock.advance(14_998);
@@ -194,7 +194,7 @@ test("with calls under way, a silent server is pinged, and given up when it says
   assert.equal(t.clock.pending, 0);
 });
 
-test("a server that answers pings is kept, and pinged again when it was silent for as long again", () => {
+test("a server that acknowledges pings stays connected, and is pinged again after each silent interval", () => {
   const t = new TestClient();
   const { recorder } = t.stream();
   for (let n = 1; n <= 10; n++) {
@@ -205,13 +205,13 @@ test("a server that answers pings is kept, and pinged again when it was silent f
   assert.deepEqual([t.shutdownReasons.length, recorder.isEnded], [0, false]);
 });
 
-test("without calls nobody is pinged, and no timer is left for long", () => {
+test("an idle client sends no pings, and its timers expire", () => {
   const t = new TestClient();
   const { call } = t.stream();
   call.cancel();
   t.clock.advance(60_000);
   assert.deepEqual([t.server.count(FrameType.ping), t.clock.pending], [0, 0]);
-  // Long silent, but nobody waited.
+  // The silence while the client was idle does not count.
   t.call("a", 20_000);
   t.clock.advance(9_999);
   assert.equal(t.server.count(FrameType.ping), 0);
@@ -219,7 +219,7 @@ test("without calls nobody is pinged, and no timer is left for long", () => {
   assert.equal(t.server.count(FrameType.ping), 1);
 });
 
-test("when numbers of streams are used up, what has one is finished and the rest goes elsewhere", () => {
+test("when stream IDs run out, streams that have an ID finish and the rest fail as not arrived", () => {
   const clock = new ManualClock();
   const server = new RawServer();
   const shutdownReasons: Error[] = [];

@@ -1,6 +1,6 @@
 /**
- * The header blocks of requests (gRPC over HTTP/2, "Requests"). A client makes the same few calls again and again: each
- * block is encoded once, and needs no memory at the server.
+ * Encodes and caches the header blocks of requests (gRPC over HTTP/2, "Requests"). A client repeats the same few calls,
+ * so each block is encoded once. The blocks do not use the server's HPACK dynamic table.
  */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { CONTENT_TYPE } from "../content-type.ts";
@@ -8,10 +8,10 @@ import { encodeBlock } from "../hpack/encoder.ts";
 import { Field } from "../hpack/field.ts";
 import { MAX_BLOCK_BYTES } from "../http2/sender.ts";
 
-/** Sent beside a request. Names in lower case. */
+/** The custom metadata of a request. Names must be lower case. */
 export type Metadata = Readonly<Record<string, string>>;
 
-/** More would be metadata that changes with every call, such as tokens: then all are encoded anew. */
+/** The cache is cleared at this size, which it reaches only if metadata, such as a token, keeps changing. */
 const MAX_CACHED_BLOCKS = 256;
 
 export class RequestBlocks {
@@ -25,7 +25,8 @@ export class RequestBlocks {
   }
 
   /**
-   * @param timeoutMs how long the caller waits, above 0; Infinity: without end
+   * Returns the encoded header block for a call.
+   * @param timeoutMs the caller's timeout, which must be positive, or Infinity for none
    * @throws QuorateError INVALID_ARGUMENT for metadata that cannot be sent
    */
   blockOf(path: string, timeoutMs: number, metadata: Metadata): Uint8Array {
@@ -48,7 +49,7 @@ export class RequestBlocks {
       [":scheme", this.#scheme],
       [":path", path],
       [":authority", this.#authority],
-      // Shows whether somebody stands between who does not know trailers.
+      // gRPC uses this header to detect proxies that do not support trailers.
       ["te", "trailers"],
       ...(timeout === "" ? [] : ([["grpc-timeout", timeout]] as const)),
       CONTENT_TYPE,
@@ -60,13 +61,13 @@ export class RequestBlocks {
   }
 }
 
-/** Digits that a time is rounded to. */
+/** The number of significant digits to which a timeout is rounded. */
 const SIGNIFICANT_DIGITS = 2;
 const MAX_TIMEOUT_VALUE = 99_999_999;
 
 /**
- * "grpc-timeout". Rounded up to two digits: the caller keeps to the time itself, and the fewer texts there are, the more
- * often a block, which both ends remember, is the same. Empty: without end.
+ * Returns the `grpc-timeout` value, or an empty string for no timeout. It is rounded up to two significant digits, so
+ * that header blocks repeat and hit the caches of both endpoints. The client enforces the exact deadline itself.
  */
 function formatTimeout(timeoutMs: number): string {
   if (timeoutMs === Number.POSITIVE_INFINITY) return "";
@@ -79,7 +80,7 @@ function formatTimeout(timeoutMs: number): string {
 function validateMetadata(name: string, value: string): void {
   const { validationError } = new Field(name, value);
   if (validationError !== null) throw invalidArgument(`metadata that cannot be sent: ${validationError}`);
-  // Not the value: it may be a secret.
+  // The error omits the value, which may be a secret.
   if (!/^[\x20-\x7e]*$/.test(value))
     throw invalidArgument(`metadata that cannot be sent: ${name} has a character that is not ASCII`);
 }

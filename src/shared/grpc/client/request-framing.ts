@@ -4,7 +4,7 @@ import type { Framing } from "../http2/sender.ts";
 import type { Slab } from "../http2/slab.ts";
 import type { ClientStream } from "./client-stream.ts";
 
-/** What stands around the messages of a request: its header block in front, nothing behind. */
+/** Frames the messages of a request: a header block precedes them, and there are no trailers. */
 export class RequestFraming implements Framing<ClientStream> {
   readonly blocks: BlockWriter = new BlockWriter();
 
@@ -13,7 +13,10 @@ export class RequestFraming implements Framing<ClientStream> {
     return false;
   }
 
-  /** The frame of the only message has ended the stream; one with many is not ended by us. */
+  /**
+   * Returns true if the request has a single message, whose last DATA frame has ended the stream. The client never
+   * half-closes a streaming request.
+   */
   end({ lastFrameFlags }: ClientStream): boolean {
     return lastFrameFlags !== Flag.none;
   }
@@ -23,6 +26,6 @@ export class RequestFraming implements Framing<ClientStream> {
   }
 
   drained(): void {
-    // Nobody waits for room: what a client sends is bounded by its callers.
+    // The client has no send backpressure: its callers bound how much is queued.
   }
 }

@@ -1,4 +1,4 @@
-/** What the header blocks of an answer mean (gRPC over HTTP/2, "Responses"): the one in front, the one behind, or both in one. */
+/** A parsed header block of a response: headers, trailers or trailers-only (gRPC over HTTP/2, "Responses"). */
 import { GrpcStatus } from "../../../errors.ts";
 import { isGrpc } from "../content-type.ts";
 import { Field } from "../hpack/field.ts";
@@ -7,24 +7,24 @@ import { percentDecode } from "../status-message.ts";
 import { NOT_APPLIED_TRAILER } from "../trailers.ts";
 
 export interface ResponseHead {
-  /** ":status"; null in a block behind messages. */
+  /** The value of `:status`, or null in trailers. */
   readonly httpStatus: number | null;
-  /** "content-type"; empty if it was not sent. */
+  /** The value of `content-type`, or an empty string if it is absent. */
   readonly contentType: string;
   readonly isGrpc: boolean;
-  /** "grpc-encoding": in what compressed messages are compressed. */
+  /** The value of `grpc-encoding`: the algorithm used for compressed messages. */
   readonly encoding: string;
-  /** "grpc-status"; null if it was not sent. What is no number counts as unknown. */
+  /** The value of `grpc-status`, or null if it is absent. A non-numeric value counts as UNKNOWN. */
   readonly grpcStatus: number | null;
-  /** "grpc-message". */
+  /** The percent-decoded value of `grpc-message`. */
   readonly grpcMessage: string;
   /** The server guarantees that it did not apply the failed request. */
   readonly notApplied: boolean;
-  /** What HTTP/2 does not allow of such a block, in words (RFC 9113 §8.2, §8.3); null for a sound one. */
+  /** The reason why the block is malformed (RFC 9113 §8.2, §8.3), or null if it is valid. */
   readonly malformed: string | null;
 }
 
-/** @param fields null: more than `maxListBytes` */
+/** @param fields null if the header list exceeds `maxListBytes` */
 export function readResponseHead(fields: readonly Field[] | null, maxListBytes: number): ResponseHead {
   const values = new Map<string, string>();
   const malformed = fields === null ? `more than ${maxListBytes} bytes of header fields` : findHeaderError(fields);
@@ -63,7 +63,10 @@ function findHeaderError(fields: readonly Field[]): string | null {
   return null;
 }
 
-/** gRPC lets a text begin and end with blanks, and servers send such, though HTTP/2 does not (RFC 9113 §8.2.1). */
+/**
+ * Returns true for a `grpc-message` that is valid apart from leading or trailing whitespace. HTTP/2 forbids such
+ * whitespace (RFC 9113 §8.2.1), but gRPC allows it and servers send it.
+ */
 function isPaddedStatusMessage(name: string, value: string): boolean {
   return name === "grpc-message" && new Field(name, `"${value}"`).validationError === null;
 }
@@ -72,7 +75,7 @@ function parseGrpcStatus(text: string): number {
   return /^\d{1,9}$/.test(text) ? Number(text) : GrpcStatus.unknown;
 }
 
-/** The status of an answer that has none of gRPC's: somebody between us and the server gave it. */
+/** Returns the gRPC status for a response without `grpc-status`, which typically comes from a proxy. */
 export function statusOfHttp(httpStatus: number): GrpcStatus {
   return STATUS_OF_HTTP[httpStatus] ?? GrpcStatus.unknown;
 }

@@ -20,7 +20,7 @@ const EMPTY = new Uint8Array(0);
 
 type Play = (t: TestClient) => void;
 
-/** With a call on stream 1 under way, and one on stream 3 that the server has ended. */
+/** Each case runs with a call in flight on stream 1, and a call on stream 3 that the server has ended. */
 const CONNECTION_ERRORS: readonly (readonly [name: string, play: Play, code: ErrorCode, errorPattern: RegExp])[] = [
   ["DATA on stream 0", (t) => t.server.send(frame(FrameType.data, 0, 0, EMPTY)), 1, /DATA must belong/],
   ["HEADERS on stream 0", (t) => t.server.send(frame(FrameType.headers, 4, 0, EMPTY)), 1, /HEADERS must/],
@@ -129,7 +129,7 @@ const CONNECTION_ERRORS: readonly (readonly [name: string, play: Play, code: Err
 ];
 
 for (const [name, play, code, errorPattern] of CONNECTION_ERRORS) {
-  test(`${name}: the connection ends, in words, and the call may have arrived`, () => {
+  test(`${name}: the connection closes with a descriptive error, and the call may have arrived`, () => {
     const t = new TestClient();
     const { recorder } = t.call("a");
     t.call("b");
@@ -196,7 +196,7 @@ const MALFORMED: readonly (readonly [name: string, play: Play, code: ErrorCode, 
     "more DATA than the window allows",
     (t) => {
       t.server.head(1);
-      // A message that is to come as a whole is allowed as a whole, these are not.
+      // A single large message would be granted a window for its whole length, so send many empty ones.
       const many = new Uint8Array(16_000).fill(0);
       for (let n = 0; n < 3_300; n++) many[n * 5 + 4] = 0;
       for (let n = 0; n < 70 && t.server.request(1).reset === null; n++) t.server.send(t.server.script.data(1, many));
@@ -207,7 +207,7 @@ const MALFORMED: readonly (readonly [name: string, play: Play, code: ErrorCode, 
 ];
 
 for (const [name, play, code, errorPattern] of MALFORMED) {
-  test(`an answer with ${name}: its stream is reset, others go on`, () => {
+  test(`a response with ${name}: its stream is reset, and other calls still succeed`, () => {
     const t = new TestClient();
     const { recorder, call } = name.startsWith("more DATA") ? t.stream() : t.call("a");
     call.pause();
@@ -223,7 +223,7 @@ for (const [name, play, code, errorPattern] of MALFORMED) {
   });
 }
 
-test("what comes late for a stream that we have reset is let pass, and the tables stay in step", () => {
+test("late frames for streams that the client has reset are ignored, and the HPACK tables stay in sync", () => {
   const t = new TestClient();
   const calls = Array.from({ length: 200 }, () => t.begin("a"));
   t.clock.runImmediates();
@@ -240,7 +240,7 @@ test("what comes late for a stream that we have reset is let pass, and the table
   assert.deepEqual([recorder.messages, t.shutdownReasons.length], [["c"], 0]);
 });
 
-test("what nobody knows is ignored", () => {
+test("unknown frame types, unknown settings and unsolicited PING acknowledgements are ignored", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.server.send(
@@ -252,7 +252,7 @@ test("what nobody knows is ignored", () => {
   assert.deepEqual(recorder.messages, ["b"]);
 });
 
-test("padding and blocks in pieces are read", () => {
+test("padded frames and header blocks with CONTINUATION frames are accepted", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   const { script } = t.server;
@@ -278,7 +278,7 @@ test("pings and settings are acknowledged", () => {
   );
 });
 
-test("a server that asks and does not read loses the connection", () => {
+test("the client disconnects from a server that floods it with PINGs without reading", () => {
   const t = new TestClient();
   t.server.wire.isStalled = true;
   for (let n = 0; n < 11_000; n++) t.server.send(frame(FrameType.ping, Flag.none, 0, new Uint8Array(8)));
@@ -286,7 +286,7 @@ test("a server that asks and does not read loses the connection", () => {
   assert.match(t.shutdownReasons[0]?.message ?? "", /without reading the replies/);
 });
 
-test("who does not speak HTTP/2 is found out at the first word", () => {
+test("a peer that does not speak HTTP/2 is detected from its first bytes", () => {
   for (const banner of [
     "HTTP/1.1 400 Bad Request\r\n\r\n",
     "\x15\x03\x01\x00\x02\x02\x46",
@@ -294,7 +294,7 @@ test("who does not speak HTTP/2 is found out at the first word", () => {
   ]) {
     const t = new TestClient(null);
     t.server.send(bytesOf(banner));
-    // Less than a frame's header may still become one.
+    // Nothing can be rejected before a full frame header has arrived, so pad shorter input.
     if (banner.length < 9) t.server.send(bytesOf("\x00\x00\x00"));
     assert.deepEqual([t.readyCount, t.shutdownReasons.length], [0, 1]);
     assert.match(t.shutdownReasons[0]?.message ?? "", /the endpoint does not speak HTTP\/2/);

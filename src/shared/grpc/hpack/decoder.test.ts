@@ -61,7 +61,7 @@ const RESPONSES = [
   ]),
 ];
 
-test("the RFC's examples of single fields (C.2)", () => {
+test("decodes the single-field examples of RFC 7541 (C.2)", () => {
   for (const [hex, pair, indexed] of [
     ["400a 6375 7374 6f6d 2d6b 6579 0d63 7573 746f 6d2d 6865 6164 6572", ["custom-key", "custom-header"], true],
     ["040c 2f73 616d 706c 652f 7061 7468", [":path", "/sample/path"], false],
@@ -75,7 +75,7 @@ test("the RFC's examples of single fields (C.2)", () => {
   }
 });
 
-test("the RFC's examples of requests and responses in a row (C.3 to C.6)", () => {
+test("decodes the request and response sequences of RFC 7541 (C.3 to C.6)", () => {
   for (const [capacity, lists, blocks] of [
     [
       4096,
@@ -150,7 +150,7 @@ const piece = fc.oneof(
   { weight: 1, arbitrary: fc.integer({ min: 0, max: 512 }) },
 );
 
-test("what any encoder writes is read, through tables that overflow, shrink and grow", () => {
+test("decodes any valid encoding while the dynamic table overflows, shrinks and grows", () => {
   fc.assert(
     fc.property(fc.array(fc.array(piece, { maxLength: 12, size: "max" }), { maxLength: 12, size: "max" }), (blocks) => {
       const encoder = new CompressingEncoder(512);
@@ -169,7 +169,7 @@ test("what any encoder writes is read, through tables that overflow, shrink and 
   );
 });
 
-test("a field that is larger than the table empties it, and is not kept (RFC 7541 §4.4)", () => {
+test("a field that is larger than the table empties it, and is not added (RFC 7541 §4.4)", () => {
   const decoder = new HpackDecoder(100, MAX_LIST);
   const encoder = new CompressingEncoder(100);
   const newest = Uint8Array.of(0x80 | 62);
@@ -179,7 +179,7 @@ test("a field that is larger than the table empties it, and is not kept (RFC 754
   assert.throws(() => decode(decoder, newest), HpackError);
 });
 
-test("answers are written with indexes where the static table has them, and read back", () => {
+test("encodeBlock uses static table indexes, and its output decodes without changing the dynamic table", () => {
   const fields: Pair[] = [
     [":status", "200"],
     [":status", "415"],
@@ -194,7 +194,7 @@ test("answers are written with indexes where the static table has them, and read
   assert.equal(decoder.version, version, "the dynamic table is unchanged");
 });
 
-test("a list above the limit is read to its end and not kept, and the table stays in step", () => {
+test("a header list above the limit is decoded and discarded, and the dynamic table stays in sync", () => {
   const decoder = new HpackDecoder(4096, 100);
   const encoder = new CompressingEncoder();
   const fields: Pair[] = [
@@ -206,7 +206,7 @@ test("a list above the limit is read to its end and not kept, and the table stay
   assert.deepEqual(decode(decoder, encoder.block([["third", "3"]])), [["third", "3"]]);
 });
 
-test("a block that cannot be read is refused, with the reason", () => {
+test("an invalid block throws HpackError with the reason", () => {
   const large = Uint8Array.of(0x3f, 0xe2, 0x1f);
   for (const [bytes, reason] of [
     [Uint8Array.of(0x80), /no field with index 0/],
@@ -224,7 +224,7 @@ test("a block that cannot be read is refused, with the reason", () => {
   }
 });
 
-test("random bytes are decoded or refused, never more", () => {
+test("random bytes either decode or throw HpackError", () => {
   const decoder = new HpackDecoder(4096, 1000);
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
@@ -238,7 +238,7 @@ test("random bytes are decoded or refused, never more", () => {
   );
 });
 
-test("a field knows what makes it malformed", () => {
+test("a field reports an invalid name or value", () => {
   const validationError = (n: string, v: string): string | null => {
     const fields = new HpackDecoder(4096, MAX_LIST);
     const block = encodeBlock([[n, v]]);

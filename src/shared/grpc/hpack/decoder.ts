@@ -1,30 +1,32 @@
 /**
- * Reads header blocks (RFC 7541): the memory of one direction of one connection.
+ * Decodes HPACK header blocks (RFC 7541), and holds the dynamic table for one direction of one connection.
  *
- * It promises the fields of a block in their order, and that a block costs a bounded amount of memory: what stands
- * beyond the limit on a list is read, for the table has to stay in step with the peer's, and not kept. It knows
- * nothing of what fields mean.
+ * Fields are returned in order, and a block uses a bounded amount of memory. Fields beyond the header list limit are
+ * decoded, to keep the table in sync with the peer's, and then discarded. The decoder does not interpret fields.
  */
 import { DynamicTable } from "./dynamic-table.ts";
 import { Field } from "./field.ts";
 import { huffmanDecode } from "./huffman.ts";
 import { FIRST_DYNAMIC_INDEX, STATIC_TABLE } from "./static-table.ts";
 
-/** A block that cannot be read. The tables of the two ends are out of step for ever: the connection cannot go on. */
+/**
+ * A header block cannot be decoded. The dynamic tables are then permanently out of sync, so the connection must be
+ * closed.
+ */
 export class HpackError extends Error {
   override readonly name = "HpackError";
 }
 
-/** What stands in the first byte of a field's representation (RFC 7541 §6). */
+/** The bit patterns in the first byte that identify a field representation (RFC 7541 §6). */
 const INDEXED = 0x80;
 const INCREMENTAL = 0x40;
 const SIZE_UPDATE = 0x20;
-/** The first byte of a string: whether it is in Huffman's code. */
+/** The bit in the first byte of a string literal that marks it as Huffman-encoded. */
 const HUFFMAN = 0x80;
 
-/** Larger numbers than any that makes sense are refused before they overflow: 2^28 and above. */
+/** Limits an integer to 28 bits after its prefix, so that it cannot overflow. */
 const MAX_CONTINUATION_BYTES = 4;
-/** Strings are made from this many characters at once; more could exceed an engine's limit on arguments. */
+/** Strings are built in batches of this size, to stay below the JavaScript engine's limit on arguments. */
 const CHARACTERS_PER_CALL = 4096;
 
 export class HpackDecoder {
@@ -36,8 +38,8 @@ export class HpackDecoder {
   #end = 0;
 
   /**
-   * @param capacity octets of the dynamic table, as announced to the peer
-   * @param maxListSize octets of fields that are kept of one block, counted as `Field.size`
+   * @param capacity the maximum size of the dynamic table in octets, as advertised to the peer
+   * @param maxListSize the maximum header list size in octets, counted as in `Field.size`
    */
   constructor(capacity: number, maxListSize: number) {
     this.#table = new DynamicTable(capacity);
@@ -45,14 +47,14 @@ export class HpackDecoder {
     this.#maxListSize = maxListSize;
   }
 
-  /** While it stays the same, equal blocks have equal fields. */
+  /** The version of the dynamic table. While it is unchanged, equal blocks decode to equal fields. */
   get version(): number {
     return this.#table.version;
   }
 
   /**
-   * The fields of the block from `from` up to `to`; null if they are more than the limit.
-   * @throws HpackError if it is no header block.
+   * Decodes the block from `from` up to `to`. Returns null if the header list exceeds the size limit.
+   * @throws HpackError if the block is invalid
    */
   decode(bytes: Uint8Array, from: number, to: number): Field[] | null {
     this.#bytes = bytes;
@@ -104,7 +106,7 @@ export class HpackDecoder {
     return new Field(name, this.#readString());
   }
 
-  /** A number whose first bits are the last `prefixBits` of the next byte (RFC 7541 §5.1). */
+  /** Reads an integer that starts in the low `prefixBits` bits of the next byte (RFC 7541 §5.1). */
   #readInteger(prefixBits: number): number {
     const maxPrefix = (1 << prefixBits) - 1;
     const prefix = this.#readByte() & maxPrefix;
@@ -139,7 +141,7 @@ export class HpackDecoder {
 
 const EMPTY = new Uint8Array(0);
 
-/** One character for each byte. */
+/** Decodes bytes as Latin-1, with one character per byte. */
 function decodeLatin1(bytes: Uint8Array, from: number, to: number): string {
   let text = "";
   for (let at = from; at < to; at += CHARACTERS_PER_CALL) {

@@ -1,17 +1,17 @@
 /**
- * The fields that a peer has sent before, the newest first (RFC 7541 §2.3.2). What does not fit any more falls out at
- * the other end.
+ * The HPACK dynamic table: fields that the peer has sent before, indexed from the newest (RFC 7541 §2.3.2). The oldest
+ * fields are evicted when the table is full.
  *
- *     slots   [ . . . oldest ... ... newest . . . ]      a ring
+ *     slots   [ . . . oldest ... ... newest . . . ]      a ring buffer
  *                                     ^ newest
  */
 import type { Field } from "./field.ts";
 
-/** No field is smaller (RFC 7541 §4.1). */
+/** The minimum size of an entry, in octets (RFC 7541 §4.1). */
 const MIN_FIELD_SIZE = 32;
 
 export class DynamicTable {
-  /** Changes when what stands at some index may have changed. */
+  /** Incremented whenever the field at any index may have changed. */
   version = 0;
   readonly #slots: (Field | undefined)[];
   #newest = 0;
@@ -19,21 +19,24 @@ export class DynamicTable {
   #size = 0;
   #maxSize: number;
 
-  /** @param capacity octets that the peer may use at most */
+  /** @param capacity the maximum table size that the peer may use, in octets */
   constructor(capacity: number) {
     const slots = Math.max(1, Math.floor(capacity / MIN_FIELD_SIZE));
     this.#slots = Array<undefined>(slots).fill(undefined);
     this.#maxSize = capacity;
   }
 
-  /** The field that was added `age` additions ago; undefined if there is none (any more). */
+  /** Returns the field that was added `age` insertions ago, or undefined if it was evicted or never existed. */
   get(age: number): Field | undefined {
     if (age >= this.#count) return undefined;
     const at = this.#newest - age;
     return this.#slots[at < 0 ? at + this.#slots.length : at];
   }
 
-  /** A field larger than the table empties it, and is not kept: that is no error (RFC 7541 §4.4). */
+  /**
+   * Inserts a field. A field larger than the table empties it and is not inserted, which is not an error (RFC 7541
+   * §4.4).
+   */
   add(field: Field): void {
     this.version += 1;
     this.#evict(this.#maxSize - field.size);
@@ -44,14 +47,14 @@ export class DynamicTable {
     this.#size += field.size;
   }
 
-  /** @param maxSize octets, at most the capacity */
+  /** @param maxSize the new maximum size in octets, which must not exceed the capacity */
   resize(maxSize: number): void {
     this.version += 1;
     this.#maxSize = maxSize;
     this.#evict(maxSize);
   }
 
-  /** Lets the oldest go until the rest has at most `size` octets. */
+  /** Evicts the oldest fields until the table holds at most `size` octets. */
   #evict(size: number): void {
     const slots = this.#slots;
     while (this.#count > 0 && this.#size > size) {

@@ -1,13 +1,14 @@
 /**
- * Writes header blocks that need no memory: indexes of the static table and plain literals, nothing that the reader
- * has to keep (RFC 7541 §6.1, §6.2.2). Answers are so few and so alike that they are written once and sent for ever.
+ * A stateless HPACK encoder. It uses only static table indexes and literals without indexing, so the peer's dynamic
+ * table is never changed (RFC 7541 §6.1, §6.2.2). There are few distinct header blocks, so callers encode them once and
+ * reuse them.
  */
 import { STATIC_TABLE } from "./static-table.ts";
 
 const INDEXED = 0x80;
 const LITERAL = 0x00;
 
-/** The block of these fields. Names in lower case, values with one character per byte. */
+/** Encodes fields as a header block. Names must be lower case, and values must have one character per byte. */
 export function encodeBlock(fields: readonly (readonly [name: string, value: string])[]): Uint8Array {
   const bytes: number[] = [];
   for (const [name, value] of fields) {
@@ -24,7 +25,10 @@ export function encodeBlock(fields: readonly (readonly [name: string, value: str
   return Uint8Array.from(bytes);
 }
 
-/** Appends a number behind the `8 - prefixBits` bits of `first` (RFC 7541 §5.1). */
+/**
+ * Appends an integer with a prefix of `prefixBits` bits (RFC 7541 §5.1). `first` supplies the remaining high bits of
+ * the first byte.
+ */
 export function writeInteger(bytes: number[], first: number, prefixBits: number, value: number): void {
   const maxPrefix = (1 << prefixBits) - 1;
   if (value < maxPrefix) {

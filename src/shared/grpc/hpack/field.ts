@@ -1,19 +1,19 @@
 /**
  * A header field: a name and a value, both with one character (U+0000 to U+00FF) per byte.
  *
- * Fields are made once, when they are read as literals, and shared from then on: a field that a client sends by its
- * place in a table is the same object in every request. So what is known of a field is found out once.
+ * A field is created when it is decoded as a literal, and is shared from then on: an indexed field is the same object
+ * in every request. Its size and validity are therefore computed only once.
  */
 
-/** What a field costs in a table beyond its characters (RFC 7541 §4.1). */
+/** The per-entry overhead in a table, in octets (RFC 7541 §4.1). */
 const OVERHEAD = 32;
 
 export class Field {
   readonly name: string;
   readonly value: string;
-  /** Octets as HPACK and SETTINGS_MAX_HEADER_LIST_SIZE count them. */
+  /** The size in octets, as counted by HPACK and SETTINGS_MAX_HEADER_LIST_SIZE. */
   readonly size: number;
-  /** What makes a message that has it malformed (RFC 9113 §8.2.1), in words; null for a sound field. */
+  /** The reason why this field makes a message malformed (RFC 9113 §8.2.1), or null if the field is valid. */
   readonly validationError: string | null;
 
   constructor(name: string, value: string) {
@@ -25,7 +25,7 @@ export class Field {
 }
 
 function findFieldError(name: string, value: string): string | null {
-  // Only the first character may be a colon: then it is a pseudo-header field.
+  // A colon is allowed only as the first character, where it marks a pseudo-header field.
   const start = name.charCodeAt(0) === COLON ? 1 : 0;
   if (name.length === start) return "a field without a name";
   for (let i = start; i < name.length; i++) {

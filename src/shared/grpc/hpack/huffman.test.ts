@@ -9,7 +9,7 @@ function decode(bytes: readonly number[]): number[] | null {
   return octets === null ? null : [...octets];
 }
 
-test("the code is complete, and has the codes of the RFC's table", () => {
+test("the code is complete and matches the table in RFC 7541", () => {
   const codes = huffmanCodes();
   assert.equal(codes.length, 257);
   assert.equal(
@@ -56,7 +56,7 @@ test("the code is complete, and has the codes of the RFC's table", () => {
   assert.deepEqual(codes[256], { bits: 0x3fffffff, length: 30 });
 });
 
-test("whatever is encoded is decoded, each octet alone and any in a row", () => {
+test("every single octet and any sequence of octets survives a round trip", () => {
   for (let octet = 0; octet < 256; octet++) assert.deepEqual(decode(huffmanEncode([octet])), [octet]);
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 255 }), { maxLength: 3000 }), (octets) => {
@@ -66,7 +66,7 @@ test("whatever is encoded is decoded, each octet alone and any in a row", () => 
   );
 });
 
-test("padding must be the beginning of the end of string, and shorter than an octet", () => {
+test("padding must be a prefix of the EOS code, and shorter than an octet", () => {
   const zero = 0b00000_111;
   assert.deepEqual(decode([zero]), [0x30]);
   assert.equal(decode([0b00000_110]), null);

@@ -1,12 +1,12 @@
 /**
- * HPACK's Huffman code (RFC 7541, appendix B), reading.
+ * Decodes HPACK's Huffman code (RFC 7541, appendix B).
  *
- * The code is canonical: shorter codes come first, and codes of one length in the order of their symbols, counting up.
- * So the lengths say it all, and the tree is built from them. It is then walked four bits at a time; as the shortest
- * code has five, a step completes at most one symbol.
+ * The code is canonical: shorter codes come first, and codes of equal length are consecutive in symbol order. The code
+ * lengths are therefore enough to build the tree. The decoder walks the tree four bits at a time. The shortest code has
+ * five bits, so a step completes at most one symbol.
  */
 
-/** Bits of each octet's code, sixteen a line, and at last those of the end of string, which never stands in a string. */
+/** The code length in bits of each octet, followed by that of EOS, which must not appear in a string. */
 // biome-ignore format: a table of sixteen columns
 const LENGTHS: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
@@ -30,12 +30,12 @@ const LENGTHS: readonly number[] = [
 
 const END_OF_STRING = 256;
 const MAX_CODE_BITS = 30;
-/** The shortest code: a string of n octets is at most n * 8 / 5 characters. */
+/** The length of the shortest code. A string of n octets decodes to at most n * 8 / 5 characters. */
 const MIN_CODE_BITS = 5;
-/** A string is filled up with the first bits of the end of string, fewer than eight of them. */
+/** A string is padded with up to seven leading bits of the EOS code. */
 const MAX_PADDING_BITS = 7;
 
-/** Code of each symbol, to the right; for tests that write strings. */
+/** Returns the right-aligned code of each symbol. Exported for tests that encode strings. */
 export function huffmanCodes(): readonly { readonly bits: number; readonly length: number }[] {
   const codes = LENGTHS.map((length) => ({ bits: 0, length }));
   let next = 0;
@@ -46,16 +46,18 @@ export function huffmanCodes(): readonly { readonly bits: number; readonly lengt
   return codes;
 }
 
-/** What a step from a node with four bits leads to: the next node, and what was completed on the way. */
+/**
+ * Sentinels in the transition tables: `FAIL` marks invalid input, and `NO_OCTET` marks a step that completes no symbol.
+ */
 const FAIL = 0xffff;
 const NO_OCTET = 0xffff;
 
 interface TransitionTable {
-  /** By node * 16 + four bits: the next node, or FAIL. */
+  /** The next node, or `FAIL`. Indexed by node * 16 + nibble. */
   readonly next: Uint16Array<ArrayBuffer>;
-  /** By the same: the octet completed, or NOTHING. */
+  /** The octet that the step completes, or `NO_OCTET`. Indexed like `next`. */
   readonly octet: Uint16Array<ArrayBuffer>;
-  /** By node: whether a string may end there. */
+  /** 1 for each node at which a string may end. */
   readonly mayEnd: Uint8Array<ArrayBuffer>;
 }
 
@@ -64,7 +66,7 @@ const ROOT = 0;
 let transitions: TransitionTable | undefined;
 
 function buildTransitions(): TransitionTable {
-  // Children of each inner node: another inner node, or a symbol as -1 - symbol.
+  // The children of each inner node. A child is the index of another inner node, or a symbol encoded as -1 - symbol.
   const children: [number, number][] = [[ROOT, ROOT]];
   huffmanCodes().forEach(({ bits, length }, symbol) => {
     let node = ROOT;
@@ -97,7 +99,7 @@ function buildTransitions(): TransitionTable {
       next[from * 16 + nibble] = node;
     }
   }
-  // Along the end of string, which is all ones.
+  // Valid padding is a prefix of the EOS code, which is all ones.
   for (let node = ROOT, depth = 0; depth <= MAX_PADDING_BITS; depth++) {
     mayEnd[node] = 1;
     node = (children[node] as [number, number])[1];
@@ -105,12 +107,12 @@ function buildTransitions(): TransitionTable {
   return { next, octet, mayEnd };
 }
 
-/** Octets of the string being read; grows to what the longest one needs. */
+/** The reusable output buffer. It grows to fit the longest string so far. */
 let characters: Uint8Array<ArrayBuffer> = new Uint8Array(1024);
 
 /**
- * Decodes what stands from `from` up to `to`. The result is valid until the next call.
- * Returns null if that is no string of this code: the end of string in it, or other padding than the RFC's.
+ * Decodes the bytes from `from` up to `to`. The result is valid until the next call. Returns null if the input contains
+ * EOS or has invalid padding.
  */
 export function huffmanDecode(bytes: Uint8Array, from: number, to: number): Uint8Array | null {
   transitions ??= buildTransitions();

@@ -1,4 +1,4 @@
-/** The fields that every HTTP/2 endpoint knows from the beginning (RFC 7541, appendix A), in their order. */
+/** The predefined fields of the HPACK static table, in index order (RFC 7541, appendix A). */
 import { Field } from "./field.ts";
 
 const ENTRIES: readonly (readonly [name: string, value?: string])[] = [
@@ -65,11 +65,11 @@ const ENTRIES: readonly (readonly [name: string, value?: string])[] = [
   ["www-authenticate"],
 ];
 
-/** By index from 1, as it is written; index 0 stands for no field. */
+/** The static table by HPACK index. Indexes start at 1, so entry 0 is undefined. */
 export const STATIC_TABLE: readonly (Field | undefined)[] = [
   undefined,
   ...ENTRIES.map(([name, value]) => new Field(name, value ?? "")),
 ];
 
-/** Indexes from this one on are the dynamic table's. */
+/** The first index that refers to the dynamic table. */
 export const FIRST_DYNAMIC_INDEX: number = STATIC_TABLE.length;

@@ -1,4 +1,7 @@
-/** What one client has left of what it may do for nothing. Who has used it up loses the connection. */
+/**
+ * Rate limits for one connection on frames that cause work but no progress. A client that exceeds a limit is
+ * disconnected.
+ */
 import type { Clock } from "../../../environment.ts";
 import { excessiveLoadError } from "./errors.ts";
 import type { Limits } from "./limits.ts";
@@ -25,12 +28,12 @@ export class AbuseLimits {
     this.#maxLateResets = limits.maxConcurrentStreams;
   }
 
-  /** A stream ended by a reset. @throws ConnectionError if there were too many */
+  /** Counts a stream that ended with a reset. @throws ConnectionError if there were too many */
   recordReset(): void {
     if (!this.#resets.spend(this.#clock.now())) throw excessiveLoadError("too many streams were reset");
   }
 
-  /** A stream was served to its end. */
+  /** Counts a stream whose response was completed, which entitles the client to one late reset. */
   recordCompletion(): void {
     if (this.#lateResets < this.#maxLateResets) this.#lateResets += 1;
   }
@@ -41,24 +44,24 @@ export class AbuseLimits {
     else this.recordIdleFrame();
   }
 
-  /** A frame came that brings nothing on. @throws ConnectionError if there were too many */
+  /** Counts a frame that makes no progress. @throws ConnectionError if there were too many */
   recordIdleFrame(): void {
     if (!this.#idleFrames.spend(this.#clock.now())) throw excessiveLoadError("too many frames that make no progress");
   }
 
-  /** SETTINGS came. @throws ConnectionError if there were too many */
+  /** Counts a SETTINGS frame. @throws ConnectionError if there were too many */
   recordSettings(): void {
     if (!this.#settings.spend(this.#clock.now())) throw excessiveLoadError("too many SETTINGS");
   }
 
   /**
-   * A ping came: an idle frame, unless something was sent since the one before. Many libraries ask after each answer how
-   * long its way was, to find out what the connection can carry.
+   * Counts a PING. It also counts as an idle frame, unless the server has sent response data since the previous one:
+   * many libraries ping after each response to estimate the bandwidth-delay product.
    * @throws ConnectionError if there were too many
    */
   recordPing(hasResponded: boolean): void {
     if (!hasResponded) this.recordIdleFrame();
-    // The text is known to clients: it makes them ping less often (gRPC's "client-side keepalive").
+    // Clients recognize this text and reduce their ping rate (gRPC's "client-side keepalive").
     if (!this.#pings.allows(this.#clock.now(), hasResponded)) throw excessiveLoadError("too_many_pings");
   }
 }

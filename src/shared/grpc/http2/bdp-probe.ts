@@ -28,7 +28,7 @@ export class BdpProbe {
     this.#send = send;
   }
 
-  /** Takes over acknowledging a PING, or returns false if the caller has to acknowledge it now. */
+  /** Returns true if it will acknowledge this PING later, or false if the caller must acknowledge it now. */
   delays(payload: Uint8Array, unsentBytes: number): boolean {
     if (this.#timer !== null || !PAYLOAD.every((byte, at) => byte === payload[at])) return false;
     if (this.#bytes >= SIGNIFICANT_BYTES) {

@@ -5,7 +5,7 @@ import type { ReceivedFrame } from "../testing/raw-client.ts";
 import { TestServer } from "../testing/test-server.ts";
 import { FrameType, Setting, settingsFrame } from "./frames.ts";
 
-/** First bytes of the header blocks that came. */
+/** Returns the first byte of each received header block. */
 function firstBytes(frames: readonly ReceivedFrame[]): (number | undefined)[] {
   return frames.filter(({ type }) => type === FrameType.headers).map(({ payload }) => payload[0]);
 }
@@ -15,7 +15,7 @@ const STATUS_200 = 0x88;
 const GRPC_STATUS = 0x00;
 const METHOD_POST = 0x83;
 
-test("a client that offers a smaller table of fields is told once that it is not used", () => {
+test("the server sends one dynamic table size update to a client that reduces the table size", () => {
   const client = new TestServer().connect([[Setting.headerTableSize, 0]]);
   client.send(client.script.call(1, "/t.T/Echo", "x"));
   client.set(Setting.headerTableSize, 4_096);
@@ -25,7 +25,7 @@ test("a client that offers a smaller table of fields is told once that it is not
   assert.deepEqual(client.response(3).texts, ["y"]);
 });
 
-test("also if the smaller table is offered later, or taken back at once", () => {
+test("the server sends the size update even if the reduction comes later and is immediately reverted", () => {
   const client = new TestServer().connect([[Setting.headerTableSize, 8_192]]);
   client.send(client.script.call(1, "/t.T/Echo", "x"));
   client.send(
@@ -38,7 +38,7 @@ test("also if the smaller table is offered later, or taken back at once", () => 
   assert.deepEqual(firstBytes(client.frames), [STATUS_200, GRPC_STATUS, ZERO_TABLE_SIZE_UPDATE, GRPC_STATUS]);
 });
 
-test("a server that offers a smaller table is told, too", () => {
+test("the client sends one dynamic table size update to a server that reduces the table size", () => {
   const t = new TestClient([[Setting.headerTableSize, 0]]);
   t.call("x");
   t.call("y");

@@ -1,25 +1,25 @@
 /**
- * Writes header blocks into frames. Ours use no table of fields (`hpack/encoder.ts`), but a peer that offers a smaller one
- * than it did before must be told that we keep to it (RFC 7541 §4.2): many end the connection if the next block does not
- * begin with that.
+ * Writes header blocks as HEADERS frames. Our blocks never use the dynamic table (`hpack/encoder.ts`). Even so, if the
+ * peer reduces the table size, the next block must start with a dynamic table size update (RFC 7541 §4.2), or many
+ * peers close the connection.
  */
 import { Flag, FRAME_HEADER_BYTES, FrameType, putFrameHeader } from "./frames.ts";
 import type { Slab } from "./slab.ts";
 
-/** Octets of the table that each connection begins with (RFC 9113 §6.5.2). */
+/** The initial size of the dynamic table, in octets (RFC 9113 §6.5.2). */
 const DEFAULT_TABLE_SIZE = 4_096;
-/** "From here on the table has 0 octets" (RFC 7541 §6.3). It cannot become smaller, so this is said once at most. */
+/** A dynamic table size update to 0 (RFC 7541 §6.3). The table cannot shrink further, so it is sent at most once. */
 const ZERO_TABLE_SIZE_UPDATE = 0x20;
 
 export class BlockWriter {
   #table: "default" | "refused" | "none" = "default";
 
-  /** The peer offers a table of so many octets. */
+  /** Records the peer's SETTINGS_HEADER_TABLE_SIZE. */
   setPeerTableSize(octets: number): void {
     if (octets < DEFAULT_TABLE_SIZE && this.#table === "default") this.#table = "refused";
   }
 
-  /** Writes a HEADERS frame of a whole block, of at most `LONGEST_BLOCK` bytes. */
+  /** Writes a complete header block, of at most `MAX_BLOCK_BYTES`, as one HEADERS frame. */
   write(slab: Slab, stream: number, block: Uint8Array, flags: number): void {
     const { bytes, at } = slab;
     let start = at + FRAME_HEADER_BYTES;

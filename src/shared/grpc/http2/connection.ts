@@ -1,9 +1,9 @@
 /**
- * The server's end of one HTTP/2 connection (RFC 9113): what each frame does.
+ * The server side of one HTTP/2 connection (RFC 9113). It handles each frame type.
  *
- * It promises to its service: a stream's body comes in order, and `closed` comes once for each stream, whatever happens.
- * It promises to the house: an error of the client ends its stream or its connection as the RFC says, and no client can
- * make it keep or do more than the limits allow. It knows nothing of gRPC. How the connection ends: `lifetime.ts`.
+ * A stream's body is delivered to the service in order, and `closed` is called exactly once per stream. A client error
+ * ends the stream or the connection as the RFC requires, and no client can use more memory or work than the limits
+ * allow. This class has no knowledge of gRPC. See `lifetime.ts` for how a connection ends.
  */
 import type { Clock, Connection } from "../../../environment.ts";
 import type { CallPeer } from "../call.ts";
@@ -51,23 +51,29 @@ import type { Slab } from "./slab.ts";
 import { Stream, type StreamConsumer } from "./stream.ts";
 import { Streams } from "./streams.ts";
 
-/** Bytes that a client may have on their way on one connection. They are taken as they come, so it is one number for all. */
+/**
+ * The connection's receive window, in bytes. It is replenished as data arrives, so one size serves any number of
+ * streams.
+ */
 const CONNECTION_WINDOW = 8 << 20;
 /** See `Limits.maxTotalUnfinishedBytes`. */
 const LARGE_REQUEST_BYTES = 16 * 1024;
 const GUARANTEED_SHARE = 1 / 128;
 
-/** Who serves the streams. */
+/** The application layer that serves the streams. */
 export interface StreamService<Head extends RequestHead> {
-  /** The header block that each answer with messages begins with. */
+  /** The header block that starts every response that has messages. */
   readonly responseHeaders: Uint8Array;
-  /** What the fields of a request mean; null stands for a list above the limit. Not called for fields known already. */
+  /**
+   * Interprets a request's header fields. `fields` is null if the list exceeds the size limit. Not called for a cached
+   * header block.
+   */
   readHead(fields: readonly Field[] | null): Head;
-  /** Who serves a stream that has begun. */
+  /** Returns the consumer that serves a newly opened stream. */
   open(stream: Stream, head: Head, peer: CallPeer): StreamConsumer;
 }
 
-/** What the connections of one door share. */
+/** State shared by all connections of one server. */
 export interface ConnectionContext<Head extends RequestHead> {
   readonly clock: Clock;
   readonly limits: Limits;
@@ -80,7 +86,7 @@ export interface ConnectionContext<Head extends RequestHead> {
 }
 
 export class Http2Connection<Head extends RequestHead> {
-  /** Where work for its streams waits for its turn. */
+  /** This connection's pending work in the fair queue. */
   readonly flow: Flow;
   readonly #peer: CallPeer;
   readonly #limits: Limits;
@@ -96,18 +102,18 @@ export class Http2Connection<Head extends RequestHead> {
   readonly #lifetime: Lifetime;
   readonly #abuseLimits: AbuseLimits;
   readonly #probe: BdpProbe;
-  /** What new streams' windows begin with. */
+  /** The initial send window of new streams. */
   #streamWindow = DEFAULT_WINDOW;
-  /** Bytes of DATA that the client may send on the whole connection. */
+  /** The remaining connection-level receive window, in bytes. */
   #receiveWindow = DEFAULT_WINDOW;
-  /** Of requests that are not answered. */
+  /** The memory held by requests whose streams are still open. */
   #bufferedBytes = 0;
-  /** Messages that were not sent since there was room for one, as too much waited already. */
+  /** The number of consecutive messages rejected because too much output was already queued. */
   #rejectedMessages = 0;
   #isReading = false;
   #isFlushScheduled = false;
 
-  /** @param closed called once, when the connection is gone and all its streams were told */
+  /** @param onClosed called once, after the connection has closed and all its streams have been notified */
   constructor(connection: Connection, peer: CallPeer, context: ConnectionContext<Head>, onClosed: () => void) {
     const { clock, limits, service } = context;
     this.#peer = peer;
@@ -150,12 +156,12 @@ export class Http2Connection<Head extends RequestHead> {
     this.#receiveWindow = CONNECTION_WINDOW;
   }
 
-  /** Streams open now. */
+  /** The number of open streams. */
   get openStreams(): number {
     return this.#streams.size;
   }
 
-  /** Lets streams that are open finish, and then the client go. */
+  /** Starts a graceful shutdown: open streams may finish before the connection closes. */
   drain(): void {
     this.#lifetime.drain();
   }
@@ -165,12 +171,12 @@ export class Http2Connection<Head extends RequestHead> {
     this.#lifetime.endDrain();
   }
 
-  /** Ends it at once. */
+  /** Closes the connection immediately. */
   destroy(): void {
     this.#lifetime.destroy();
   }
 
-  /** Sends what may be sent now. */
+  /** Writes as many queued frames as flow control allows. */
   flush(): void {
     this.#isFlushScheduled = false;
     if (this.#lifetime.isClosed) return;
@@ -194,21 +200,24 @@ export class Http2Connection<Head extends RequestHead> {
     if (this.#sender.hasWork) this.flush();
   }
 
-  /** Answers made while frames are read leave when all of them were; others with those of the same event. */
+  /**
+   * Schedules a flush after the current event, so that its responses share one write. While frames are being read,
+   * `#onData` flushes instead.
+   */
   #scheduleFlush(): void {
     if (this.#isReading || this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
     this.#flushScheduler.add(this);
   }
 
-  /** Queues a frame that is no answer of a stream. */
+  /** Queues a control frame. Closes the connection if too many are waiting for the client to read. */
   #sendControl(bytes: Uint8Array): void {
     this.#sender.queueControl(bytes);
     if (this.#sender.queuedControlFrames > this.#limits.maxQueuedControlFrames) this.#lifetime.destroy();
     else this.#scheduleFlush();
   }
 
-  /** What the reader calls. */
+  /** Handles one complete frame from the `FrameReader`. */
   frame(bytes: Uint8Array, at: number, length: number): void {
     if (!this.#lifetime.acceptsFrames) return;
     const type = bytes[at + 3] ?? 0;
@@ -264,7 +273,7 @@ export class Http2Connection<Head extends RequestHead> {
   #onDataFrame(bytes: Uint8Array, start: number, end: number, flags: number, id: number): void {
     mustHaveStream(id, "DATA");
     const length = end - start;
-    // Granted again before it can be used up: a frame is far smaller than half of the window.
+    // The window is replenished at half its size. A frame is far smaller than that, so the window never runs out.
     this.#receiveWindow -= length;
     if (this.#receiveWindow < CONNECTION_WINDOW / 2) {
       this.#sendControl(windowUpdateFrame(0, CONNECTION_WINDOW - this.#receiveWindow));
@@ -296,13 +305,13 @@ export class Http2Connection<Head extends RequestHead> {
     else if (!stream.isClosed) stream.consumer?.ended();
   }
 
-  /** What the assembly calls: a whole header block. */
+  /** Handles a complete header block from the `HeaderAssembler`. */
   headerBlock(bytes: Uint8Array, from: number, to: number, id: number, endStream: boolean): void {
     const { lastId } = this.#streams;
     if (id <= lastId) return this.#onTrailers(bytes, from, to, id, endStream);
     if ((id & 1) === 0) throw protocolError(`a client may not open stream ${id}: client stream IDs must be odd`);
     this.#streams.lastId = id;
-    // The block is read in any case: the tables of both ends must stay in step.
+    // Decode the block even if the stream is rejected, to keep the HPACK dynamic tables of both endpoints in sync.
     const head = this.#headers.read(bytes, from, to);
     if (!this.#lifetime.acceptsStream(id)) return this.#streams.remove(id, true);
     if (head.malformed !== null) return this.#streamError(id, ErrorCode.protocolError);
@@ -317,7 +326,7 @@ export class Http2Connection<Head extends RequestHead> {
     if (endStream && !stream.isClosed) consumer.ended();
   }
 
-  /** A second block of a stream ends its body; there is no third. */
+  /** Handles a header block for a stream ID that is not new. Only trailers, which end the request, are valid here. */
   #onTrailers(bytes: Uint8Array, from: number, to: number, id: number, endStream: boolean): void {
     const fields = this.#headers.fields(bytes, from, to);
     const stream = this.#streams.get(id);
@@ -357,7 +366,7 @@ export class Http2Connection<Head extends RequestHead> {
     this.#sendControl(frame(FrameType.settings, Flag.ack, 0, new Uint8Array(0)));
   }
 
-  /** Also of the streams that are open, whose windows may so become negative (RFC 9113 §6.9.2). */
+  /** Applies a new initial window size, also to open streams, whose windows may become negative (RFC 9113 §6.9.2). */
   #resizeWindows(size: number): void {
     const difference = size - this.#streamWindow;
     this.#streamWindow = size;
@@ -400,7 +409,7 @@ export class Http2Connection<Head extends RequestHead> {
     if (stream.sendWindow > 0 && stream.message !== null) this.#sender.schedule(stream);
   }
 
-  /** What streams call: there is more to send. */
+  /** Called by a stream when it has queued more output. */
   queued(stream: Stream, bytes: number): void {
     this.#sender.queuedBytes += bytes;
     this.#sender.schedule(stream);
@@ -413,7 +422,7 @@ export class Http2Connection<Head extends RequestHead> {
       this.#rejectedMessages = 0;
       return true;
     }
-    // It goes on asking, and does not read.
+    // Disconnect a client that keeps sending requests without reading the responses.
     this.#rejectedMessages += 1;
     if (this.#rejectedMessages > this.#limits.maxQueuedControlFrames) this.#lifetime.destroy();
     return false;
@@ -439,13 +448,13 @@ export class Http2Connection<Head extends RequestHead> {
     this.#close(stream, true);
   }
 
-  /** The last frame of a stream is out. */
+  /** Called when the last frame of a stream has been sent. */
   #onStreamSent(stream: Stream): void {
     if (stream.sentMessages > 0) this.#abuseLimits.recordCompletion();
     if (!stream.isClosed) this.#close(stream, !stream.remoteEnded);
   }
 
-  /** The client did something wrong that concerns one stream only (RFC 9113 §5.4.2). */
+  /** Resets one stream after a stream error by the client (RFC 9113 §5.4.2). */
   #streamError(id: number, code: ErrorCode): void {
     this.#sendControl(resetStreamFrame(id, code));
     const stream = this.#streams.get(id);

@@ -6,7 +6,7 @@ import { DEFAULT_WINDOW, ErrorCode, FrameType, Setting } from "./frames.ts";
 
 const BIDI = requestFields("/t.T/Bidi");
 
-test("an answer waits for the stream's window, byte by byte if it must, its prefix too", () => {
+test("a response and its prefix obey the stream window byte by byte", () => {
   const client = new TestServer().connect([[Setting.initialWindowSize, 0]]);
   client.send(client.script.call(1, "/t.T/Echo", "hello"));
   const response = client.response(1);
@@ -20,7 +20,7 @@ test("an answer waits for the stream's window, byte by byte if it must, its pref
   assert.equal(response.isEnded, true);
 });
 
-test("answers wait for the connection's window, share it in turn, and errors do not wait", () => {
+test("responses share the connection window round-robin, and error responses do not wait for it", () => {
   const client = new TestServer().connect([[Setting.initialWindowSize, 1 << 20]]);
   const size = 100_000;
   client.send(client.script.call(1, "/t.T/Size", String(size)), client.script.call(3, "/t.T/Size", String(size)));
@@ -39,7 +39,7 @@ test("answers wait for the connection's window, share it in turn, and errors do 
   );
 });
 
-test("a stream that is reset while it waits does not keep others from going on", () => {
+test("resetting a stream that is blocked by flow control does not stall other streams", () => {
   const server = new TestServer();
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   const streams = [1, 3, 5, 7, 9];
@@ -66,7 +66,7 @@ test("a changed SETTINGS_INITIAL_WINDOW_SIZE changes the windows of open streams
   assert.equal(client.count(FrameType.settings), 4, "the server's own SETTINGS, and three acknowledgements");
 });
 
-test("frames are as large as the client takes, and no larger", () => {
+test("a large response arrives intact when the client raises SETTINGS_MAX_FRAME_SIZE", () => {
   const client = new TestServer().connect([
     [Setting.initialWindowSize, 1 << 20],
     [Setting.maxFrameSize, 20_000],
@@ -77,7 +77,7 @@ test("frames are as large as the client takes, and no larger", () => {
   assert.ok(client.frames.some(({ payload }) => payload.length > 16_384 || payload.length < 20_000));
 });
 
-test("a large request is granted what it needs at once, and small ones now and then", () => {
+test("a large request is granted enough window to finish within two round trips", () => {
   const server = new TestServer();
   const client = server.connect();
   const message = new Uint8Array(1 << 20).fill(0x61);
@@ -99,7 +99,7 @@ test("a large request is granted what it needs at once, and small ones now and t
   assert.ok(rounds <= 2, `${rounds} round trips`);
 });
 
-test("the connection's window is granted again as bytes come, those of streams that are gone among them", () => {
+test("the connection window is replenished as DATA arrives, even for closed streams", () => {
   const server = new TestServer();
   const client = server.connect();
   const before = client.granted(0);
@@ -113,7 +113,7 @@ test("the connection's window is granted again as bytes come, those of streams t
   assert.ok(granted > 4 << 20 && granted <= frames * 16_101, String(granted));
 });
 
-test("a call whose time is over ends, though the connection's window has no room for its answer", () => {
+test("a call ends at its deadline even if the connection window blocks its response", () => {
   const server = new TestServer();
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   client.send(client.script.call(1, "/t.T/Size", "100000"));
@@ -126,7 +126,7 @@ test("a call whose time is over ends, though the connection's window has no room
   assert.equal(server.grpcServer.calls, 1);
 });
 
-test("a call that is paused is granted nothing, and goes on when it is resumed", () => {
+test("a paused call is granted no window until it is resumed", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.headers(1, BIDI));
@@ -146,7 +146,7 @@ test("a call that is paused is granted nothing, and goes on when it is resumed",
   assert.equal(client.granted(1), 100_000, "the window is replenished again after resuming");
 });
 
-test("a client that sends more than it was allowed is stopped", () => {
+test("a stream that exceeds its window is reset with FLOW_CONTROL_ERROR", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.headers(1, BIDI));
@@ -156,7 +156,7 @@ test("a client that sends more than it was allowed is stopped", () => {
   assert.equal(server.cancellations, 1);
 });
 
-test("padding counts as if it were data", () => {
+test("padding counts against the flow-control window", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.headers(1, BIDI));
@@ -168,7 +168,7 @@ test("padding counts as if it were data", () => {
   assert.equal(client.response(1).reset, ErrorCode.flowControlError);
 });
 
-test("a service is told when enough waits, and when there is room again", () => {
+test("write returns false when the send buffer is full, and onDrain fires when it has space again", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Stream", ""));
@@ -201,7 +201,7 @@ test("a service is told when enough waits, and when there is room again", () => 
   assert.equal(client.response(1).status, 0);
 });
 
-test("thousands of messages that wait leave in their order", () => {
+test("thousands of queued messages are sent in order", () => {
   const server = new TestServer();
   const client = server.connect([[Setting.initialWindowSize, 0]]);
   client.send(client.script.call(1, "/t.T/Stream", ""));
@@ -215,7 +215,7 @@ test("thousands of messages that wait leave in their order", () => {
   assert.deepEqual(client.response(1).texts, sent);
 });
 
-test("nothing more is written while the system has not taken what was, and nothing written is changed", () => {
+test("nothing is written while the socket is blocked, and pending bytes are not overwritten", () => {
   const server = new TestServer();
   const client = server.connect();
   const others = server.connect();
@@ -232,7 +232,7 @@ test("nothing more is written while the system has not taken what was, and nothi
   for (let n = 0; n < 50; n++) assert.deepEqual(client.response(3 + 2 * n).texts, [`answer ${n}`]);
 });
 
-test("many clients that do not read cost others nothing, and get in the end what was written", () => {
+test("clients that do not read do not delay others, and receive their responses intact once they read", () => {
   const server = new TestServer();
   const slow = Array.from({ length: 400 }, () => server.connect());
   const quick = server.connect();
@@ -248,7 +248,7 @@ test("many clients that do not read cost others nothing, and get in the end what
   });
 });
 
-test("all answers of a turn leave in one write", () => {
+test("all responses from one event are sent in one write", () => {
   const server = new TestServer();
   const client = server.connect();
   for (let n = 0; n < 100; n++) client.send(client.script.call(1 + 2 * n, "/t.T/Hold", String(n)));

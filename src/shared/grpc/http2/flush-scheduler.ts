@@ -1,16 +1,16 @@
 import type { Clock } from "../../../environment.ts";
 
-/** What wants to be flushed when the events that are ready now were handled. */
+/** A connection whose queued output can be flushed. */
 export interface Flushable {
   flush(): void;
 }
 
 /**
- * Gathers who has something to write, so that all answers that one event brings about leave in one piece each.
+ * Batches flushes, so that all output that one event produces for a connection is sent in one write.
  *
- * They leave right behind that event, not at the end of the event loop's turn: most answers are made
- * there already (a batch was applied), where the end is that of the next turn, behind a poll and whatever it brings. Of a
- * lone client's puts that was one part in fifteen.
+ * The flush runs right after the event, not at the end of the event-loop iteration. Most responses are already produced
+ * at the end of an iteration, when a batch is applied, so they would wait for the next iteration's poll and IO
+ * callbacks. For a single client, that wait was about one fifteenth of the latency of a put.
  */
 export class FlushScheduler {
   readonly #clock: Clock;
@@ -20,12 +20,12 @@ export class FlushScheduler {
     this.#clock = clock;
   }
 
-  /** Whoever is added twice is flushed twice. */
+  /** Schedules a flush after the current event. A target that is added twice is flushed twice. */
   add(target: Flushable): void {
     if (this.#waiting.push(target) === 1) this.#clock.afterEvent(this.#flushAll);
   }
 
-  /** For who has just been flushed and has more: others' events come first. */
+  /** Schedules a flush at the end of the event-loop iteration, so that other connections' events are handled first. */
   postpone(target: Flushable): void {
     this.#clock.soon(() => target.flush());
   }

@@ -21,7 +21,7 @@ function read(chunks: readonly Uint8Array[]): string[] {
   return seen;
 }
 
-test("frames are the same wherever the network cuts them", () => {
+test("the same frames are read wherever the input is split", () => {
   const whole = read([STREAM]);
   assert.deepEqual(
     whole,
@@ -36,12 +36,12 @@ test("frames are the same wherever the network cuts them", () => {
   assert.deepEqual(read(Array.from(STREAM, (byte) => Uint8Array.of(byte))), whole);
 });
 
-test("a frame that is whole within its chunk is not copied", () => {
+test("a frame that lies entirely within one chunk is not copied", () => {
   const reader = new FrameReader({ frame: (bytes) => assert.equal(bytes, STREAM) });
   reader.feed(STREAM);
 });
 
-test("what is no preface, or a frame that is too large, is refused before more of it has come", () => {
+test("an invalid preface or an oversized frame is rejected without waiting for the remaining bytes", () => {
   const wrong = { name: "ConnectionError", code: ErrorCode.protocolError };
   assert.throws(() => read([new TextEncoder().encode("PRI * HTTP/2.1")]), wrong);
   const large = Uint8Array.of(0, 0x40, 1, 0, 0, 0, 0, 0, 1);

@@ -1,37 +1,39 @@
 /**
- * Cuts what a peer sends into frames, wherever the network has cut it.
+ * Splits a peer's byte stream into frames, regardless of chunk boundaries.
  *
- *     chunk   | ...rest of a frame | frame | frame | beginning of a fr
- *               └ copied together    └ handed on where they stand   └ kept
+ *     chunk   | ...rest of a frame | frame | frame | start of a frame...
+ *               └ reassembled        └ passed on       └ buffered
  *
- * A frame that is whole within one chunk is not copied. One that is not is put together in memory of its own size, so
- * that a peer which sends byte by byte costs no more work than its bytes.
+ * A frame that lies entirely within one chunk is not copied. Any other frame is reassembled in a buffer of its exact
+ * size, so the work stays linear even if the peer sends one byte at a time.
  */
 import { allocate } from "../../wire/allocate.ts";
 import { ConnectionError } from "./errors.ts";
 import { DEFAULT_MAX_FRAME, ErrorCode, FRAME_HEADER_BYTES, lengthAt, PREFACE } from "./frames.ts";
 
 export interface FrameHandler {
-  /** A frame that begins at `at`, with a payload of `length` bytes. The bytes are not changed afterwards. */
+  /**
+   * Receives a frame that starts at `at` and has `length` bytes of payload. The bytes are never modified afterwards.
+   */
   frame(bytes: Uint8Array, at: number, length: number): void;
 }
 
 export class FrameReader {
   readonly #handler: FrameHandler;
   readonly #preface: string;
-  /** Bytes of the preface that have come. */
+  /** The number of preface bytes received so far. */
   #prefaceBytes = 0;
-  /** A frame, or the header of one, that has not come whole; the first `#have` bytes are there. */
+  /** The buffer for an incomplete frame or frame header. Its first `#partialBytes` bytes are filled. */
   #partial: Uint8Array | null = null;
   #partialBytes = 0;
 
-  /** @param preface what comes before the first frame: a client sends PREFACE, a server nothing */
+  /** @param preface the bytes expected before the first frame: `PREFACE` from a client, and none from a server */
   constructor(handler: FrameHandler, preface: string = PREFACE) {
     this.#handler = handler;
     this.#preface = preface;
   }
 
-  /** @throws ConnectionError for what is no preface or a frame that is too large; and what the handler throws */
+  /** @throws ConnectionError for an invalid preface or an oversized frame. Errors from the handler propagate. */
   feed(chunk: Uint8Array): void {
     const end = chunk.length;
     let at = this.#prefaceBytes < this.#preface.length ? this.#readPreface(chunk) : 0;
@@ -68,7 +70,9 @@ export class FrameReader {
     this.#partialBytes = available;
   }
 
-  /** Adds to the frame that has not come whole. Returns where the next one begins. */
+  /**
+   * Appends to the incomplete frame, and delivers it if it is complete. Returns the offset after the consumed bytes.
+   */
   #continuePartial(partial: Uint8Array, chunk: Uint8Array, from: number): number {
     let at = this.#fill(partial, chunk, from);
     if (this.#partialBytes < partial.length) return at;
@@ -95,7 +99,7 @@ export class FrameReader {
   }
 }
 
-/** Peers may send frames of the size that every HTTP/2 endpoint takes, and no larger ones: we never offer more. */
+/** Rejects frames above the default SETTINGS_MAX_FRAME_SIZE, because we never advertise a larger one. */
 function checkLength(length: number): void {
   if (length <= DEFAULT_MAX_FRAME) return;
   const text = `a frame of ${length} bytes is larger than SETTINGS_MAX_FRAME_SIZE, ${DEFAULT_MAX_FRAME}`;

@@ -1,5 +1,5 @@
 /**
- * Frames of HTTP/2 (RFC 9113 §4, §6): what is on the wire between two ends.
+ * The wire format of HTTP/2 frames (RFC 9113 §4, §6).
  *
  *     0            3     4      5            9
  *     | length     | type| flags| stream     | payload ...          numbers are big-endian
@@ -7,7 +7,7 @@
 
 export const FRAME_HEADER_BYTES = 9;
 
-/** What a client sends first (RFC 9113 §3.4), before its first frame. */
+/** The connection preface, which a client sends before its first frame (RFC 9113 §3.4). */
 export const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 export const FrameType = {
@@ -53,7 +53,7 @@ export const ErrorCode = {
 
 export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode];
 
-/** `REFUSED_STREAM`; unknown codes by their number. */
+/** Returns the name of an error code, such as `REFUSED_STREAM`, or "error N" for an unknown code. */
 export function errorName(code: number): string {
   const name = Object.entries(ErrorCode).find(([, known]) => known === code)?.[0];
   return name === undefined ? `error ${code}` : name.replace(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase();
@@ -68,7 +68,7 @@ export const Setting = {
   maxHeaderListSize: 6,
 } as const;
 
-/** What holds until somebody says otherwise (RFC 9113 §6.5.2). */
+/** The initial values, which apply until the peer's SETTINGS change them (RFC 9113 §6.5.2). */
 export const DEFAULT_WINDOW = 65_535;
 export const DEFAULT_MAX_FRAME = 16_384;
 export const MAX_FRAME_SIZE: number = 2 ** 24 - 1;
@@ -80,7 +80,7 @@ export function uint32At(bytes: Uint8Array, at: number): number {
   return high + (((bytes[at + 1] ?? 0) << 16) | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0));
 }
 
-/** A stream's number or a window's increment: the first bit is reserved and says nothing. */
+/** Reads a stream ID or a window increment, ignoring the reserved high bit. */
 export function uint31At(bytes: Uint8Array, at: number): number {
   return (
     (((bytes[at] ?? 0) & 0x7f) << 24) |
@@ -117,7 +117,7 @@ export function putFrameHeader(
   putUint32(bytes, at + 5, stream);
 }
 
-/** A whole frame, for those that are rare. */
+/** Allocates and encodes a complete frame. Use it only for infrequent frames. */
 export function frame(type: number, flags: number, stream: number, payload: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(FRAME_HEADER_BYTES + payload.length);
   putFrameHeader(bytes, 0, payload.length, type, flags, stream);
@@ -150,7 +150,7 @@ export function settingsFrame(settings: readonly (readonly [id: number, value: n
   return frame(FrameType.settings, Flag.none, 0, payload);
 }
 
-/** @param lastStream streams above it were not looked at, and may be asked for again elsewhere */
+/** @param lastStream streams with higher IDs were not processed, and can be retried on another connection */
 export function goAwayFrame(lastStream: number, code: ErrorCode, text: string): Uint8Array {
   const debug = new TextEncoder().encode(text);
   const payload = new Uint8Array(8 + debug.length);

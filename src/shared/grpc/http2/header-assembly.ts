@@ -1,20 +1,20 @@
 /**
- * Header blocks out of HEADERS and the CONTINUATION frames behind it (RFC 9113 §6.2, §6.10). A block that stands in one
- * frame, as all of decent peers do, is not copied.
+ * Assembles header blocks from a HEADERS frame and its CONTINUATION frames (RFC 9113 §6.2, §6.10). A block that fits in
+ * one frame, which is the usual case, is not copied.
  */
 import { excessiveLoadError, mustHaveStream, protocolError, wrongLength } from "./errors.ts";
 import { Flag } from "./frames.ts";
 import type { Limits } from "./limits.ts";
 
 export interface HeaderBlockHandler {
-  /** A block from `from` up to `to`. */
+  /** Receives a complete header block, from `from` up to `to`. */
   headerBlock(bytes: Uint8Array, from: number, to: number, stream: number, endStream: boolean): void;
 }
 
-/** What one header block may cost. */
+/** Limits on one header block. */
 type BlockLimits = Pick<Limits, "maxContinuations" | "maxHeaderListBytes">;
 
-/** A block that goes on. */
+/** A header block that is waiting for more CONTINUATION frames. */
 interface OpenBlock {
   readonly stream: number;
   readonly endStream: boolean;
@@ -22,7 +22,7 @@ interface OpenBlock {
   continuations: number;
 }
 
-/** A weight and the stream that it depends on, which nobody looks at any more (RFC 9113 §5.3). */
+/** The size of the stream dependency and weight, which are deprecated and ignored (RFC 9113 §5.3). */
 const PRIORITY_BYTES = 5;
 
 export class HeaderAssembler {
@@ -35,12 +35,18 @@ export class HeaderAssembler {
     this.#handler = handler;
   }
 
-  /** The stream whose block goes on: only its CONTINUATION may come. 0 if there is none. */
+  /**
+   * The ID of the stream with an unfinished header block, or 0 if there is none. The next frame must be a CONTINUATION
+   * for that stream.
+   */
   get openStream(): number {
     return this.#open === null ? 0 : this.#open.stream;
   }
 
-  /** HEADERS, with a payload from `start` up to `end`. @throws ConnectionError if they are malformed */
+  /**
+   * Handles a HEADERS frame with its payload from `start` up to `end`. @throws ConnectionError if the frame is
+   * malformed
+   */
   headers(bytes: Uint8Array, start: number, end: number, flags: number, stream: number): void {
     mustHaveStream(stream, "HEADERS");
     const isPadded = (flags & Flag.padded) !== 0;
@@ -53,7 +59,7 @@ export class HeaderAssembler {
     else this.#open = { stream, endStream, bytes: bytes.slice(from, to), continuations: 0 };
   }
 
-  /** @throws ConnectionError if there is no block to go on with, or if it becomes too long */
+  /** @throws ConnectionError if there is no unfinished header block, or if the block exceeds a limit */
   continuation(bytes: Uint8Array, from: number, to: number, flags: number): void {
     const block = this.#open;
     if (block === null) throw protocolError("CONTINUATION without an unfinished header block");

@@ -1,6 +1,7 @@
 /**
- * Makes of header blocks what they mean. A client asks again and again with the same few blocks, a dozen bytes each once
- * its table is filled: a block that was read before, with the same table, is not read again.
+ * Decodes and interprets header blocks, and caches the results. A client repeats the same few blocks, which are about a
+ * dozen bytes each once its dynamic table is filled. A block that was already decoded with the same table is not
+ * decoded again.
  */
 
 import { isError } from "../../../errors.ts";
@@ -9,16 +10,16 @@ import type { Field } from "../hpack/field.ts";
 import { ConnectionError } from "./errors.ts";
 import { ErrorCode } from "./frames.ts";
 
-/** Octets of our dynamic table: what every endpoint begins with, so that clients need not be told. */
+/** The size of our dynamic table, in octets. It is the protocol's default, so it need not be advertised. */
 const TABLE_BYTES = 4_096;
-/** Blocks remembered of one connection; clients have about one for each method that they call. */
+/** The number of blocks cached per connection. A client uses about one for each method that it calls. */
 const CACHE_SIZE = 8;
-/** Longer ones are none that come again and again. */
+/** Longer blocks are unlikely to repeat, and are not cached. */
 const MAX_CACHED_BLOCK_BYTES = 256;
 
 interface CacheEntry<Head> {
   readonly block: Uint8Array;
-  /** Of the table that it was read with. */
+  /** The version of the dynamic table with which the block was decoded. */
   readonly version: number;
   readonly head: Head;
 }
@@ -27,23 +28,26 @@ export class HeaderReader<Head> {
   readonly #decoder: HpackDecoder;
   readonly #interpret: (fields: readonly Field[] | null) => Head;
   readonly #cache: CacheEntry<Head>[] = [];
-  /** Where the last block was found: the next one is likely the same. */
+  /** The slot of the last cache hit. Lookups start there, because the next block is probably the same. */
   #lastHit = 0;
   #oldest = 0;
 
-  /** @param interpret is given null for a list of fields above `maxListBytes` */
+  /** @param interpret parses the decoded fields. It receives null if the header list exceeds `maxListBytes`. */
   constructor(maxListBytes: number, interpret: (fields: readonly Field[] | null) => Head) {
     this.#decoder = new HpackDecoder(TABLE_BYTES, maxListBytes);
     this.#interpret = interpret;
   }
 
-  /** What a request's block means. @throws ConnectionError if it cannot be read */
+  /**
+   * Returns the interpreted header block, from the cache if possible. @throws ConnectionError if the block cannot be
+   * decoded
+   */
   read(bytes: Uint8Array, from: number, to: number): Head {
     const cached = this.#findCached(bytes, from, to);
     if (cached !== null) return cached.head;
     const { version } = this.#decoder;
     const head = this.#interpret(this.fields(bytes, from, to));
-    // One that changed the table does not mean the same the next time.
+    // A block that changed the dynamic table is not cached, because it must change the table again the next time.
     if (this.#decoder.version === version && to - from <= MAX_CACHED_BLOCK_BYTES) {
       this.#cache[this.#oldest] = { block: bytes.slice(from, to), version, head };
       this.#lastHit = this.#oldest;
@@ -52,7 +56,10 @@ export class HeaderReader<Head> {
     return head;
   }
 
-  /** The fields of a block, null above the limit. @throws ConnectionError if it cannot be read */
+  /**
+   * Decodes a block without caching. Returns null if the header list exceeds the limit. @throws ConnectionError if the
+   * block cannot be decoded
+   */
   fields(bytes: Uint8Array, from: number, to: number): Field[] | null {
     try {
       return this.#decoder.decode(bytes, from, to);

@@ -6,7 +6,7 @@ import { ErrorCode, Flag, FrameType, frame, MAX_STREAM_ID, settingsFrame } from 
 
 const GOAWAY = frame(FrameType.goAway, 0, 0, new Uint8Array(8));
 
-test("the first thing said must be the preface and SETTINGS", () => {
+test("a connection that does not start with the preface and SETTINGS fails with PROTOCOL_ERROR", () => {
   for (const first of [
     bytesOf("GET / HTTP/1.1\r\n\r\n"),
     bytesOf("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\t"),
@@ -22,14 +22,14 @@ test("the first thing said must be the preface and SETTINGS", () => {
   }
 });
 
-test("SETTINGS are acknowledged, once each", () => {
+test("each SETTINGS frame is acknowledged once", () => {
   const client = new TestServer().connect();
   client.send(settingsFrame([[0x1234, 5]]));
   const acknowledged = client.frames.filter(({ type, flags }) => type === FrameType.settings && flags === Flag.ack);
   assert.equal(acknowledged.length, 2);
 });
 
-test("who connects and does not greet is closed", () => {
+test("a connection that does not complete the handshake in time is closed", () => {
   const server = new TestServer({ handshakeMs: 10_000 });
   const silent = server.connect(null);
   const greeted = server.connect();
@@ -41,7 +41,7 @@ test("who connects and does not greet is closed", () => {
   assert.equal(greeted.wire.isClosed, false);
 });
 
-test("a connection on which nothing comes is pinged, and cut when the client does not answer", () => {
+test("a silent connection is pinged, and closed if the client does not respond", () => {
   const server = new TestServer({ keepaliveIntervalMs: 60_000, keepaliveTimeoutMs: 20_000 });
   const client = server.connect();
   const { script } = client;
@@ -64,7 +64,7 @@ test("a connection on which nothing comes is pinged, and cut when the client doe
   assert.equal(server.clock.pending, 0);
 });
 
-test("a door that closes lets calls finish, takes those that were on their way, and no later ones", async () => {
+test("a closing server finishes open calls, accepts calls that were in flight, and ignores later ones", async () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Hold", "a"));
@@ -91,7 +91,7 @@ test("a door that closes lets calls finish, takes those that were on their way, 
   assert.equal(server.clock.pending, 0);
 });
 
-test("a call that was on its way when the last one ended is taken, too", () => {
+test("a draining server accepts an in-flight call that arrives after the last open call has ended", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Hold", "a"));
@@ -104,7 +104,7 @@ test("a call that was on its way when the last one ended is taken, too", () => {
   client.wire.destroy();
 });
 
-test("a door that closes cuts clients that do not go, and those whose calls do not end, in time", async () => {
+test("a closing server disconnects idle clients after lingerMs, and busy or unresponsive ones after the drain timeout", async () => {
   const server = new TestServer({ lingerMs: 500 });
   const idle = server.connect();
   const busy = server.connect();
@@ -144,7 +144,7 @@ test("a closing server reports the last accepted stream to unresponsive clients,
   assert.deepEqual(blocked.goAways.at(-1), { lastStream: 1, code: 0, text: "" });
 });
 
-test("a client that says goodbye is answered to the end, and then let go", () => {
+test("after a client's GOAWAY, the server finishes its open calls and then closes the connection", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Hold", "x"), GOAWAY);
@@ -155,7 +155,7 @@ test("a client that says goodbye is answered to the end, and then let go", () =>
   assert.equal(client.wire.isClosed, true);
 });
 
-test("calls are told when their connection is gone, and what is answered then is dropped", () => {
+test("calls are cancelled when their connection closes, and later responses are dropped", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Hold", ""), client.script.headers(3, requestFields("/t.T/Bidi")));

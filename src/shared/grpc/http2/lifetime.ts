@@ -1,14 +1,16 @@
 /**
- * How a connection begins, stays and ends.
+ * The lifecycle of a server connection: handshake, keepalive and shutdown.
  *
  *     greeting ──▶ open ──▶ draining ──▶ lingering ──▶ closed
- *                    └───── an error ────────▲            ▲
- *        └──────┴──────┴──── cut, or gone ────┴────────────┘
+ *        │          ├────── on an error ─────▲           ▲
+ *        └──────────┴─── destroyed or disconnected, from any state
  *
- * Draining (RFC 9113 §6.8): a first GOAWAY asks the client to open no more streams, but takes those that are on their
- * way; a ping's answer shows that there are none any more, and a second GOAWAY says which was the last. Lingering:
- * everything is said, and the client is given time to read it, for closing while something of it is unread would make
- * the system throw away what we said.
+ * Draining (RFC 9113 §6.8): the first GOAWAY asks the client to open no more streams, but streams in flight are still
+ * accepted. A PING acknowledgement then shows that all of them have arrived, and a second GOAWAY reports the last
+ * stream ID.
+ *
+ * Lingering: the server has nothing more to send, and gives the client time to read. Closing a socket that has unread
+ * input would make the operating system discard the pending output.
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { ErrorCode, Flag, FrameType, frame, goAwayFrame, MAX_STREAM_ID } from "./frames.ts";
@@ -24,20 +26,20 @@ export interface LifetimeOptions {
   readonly sendControl: (bytes: Uint8Array) => void;
   /** Writes the queued frames now. */
   readonly flush: () => void;
-  /** Tells all streams that they are over. */
+  /** Closes all streams and notifies their consumers. */
   readonly closeStreams: () => void;
-  /** Closes the connection at once. */
+  /** Closes the underlying connection immediately. */
   readonly destroy: () => void;
 }
 
-/** The first byte of our pings. */
+/** The first payload byte of the server's pings identifies their purpose. */
 const KEEPALIVE_PING = 1;
 const DRAIN_PING = 2;
 
 export class Lifetime {
   readonly #options: LifetimeOptions;
   #state: "greeting" | "open" | "draining" | "lingering" | "closed" = "greeting";
-  /** Later streams are not looked at. */
+  /** Streams with higher IDs are ignored. */
   #lastStream = MAX_STREAM_ID;
   #hasClientGoAway = false;
   #lastReceivedAt: number;
@@ -50,7 +52,7 @@ export class Lifetime {
     this.#timer = options.clock.after(options.limits.handshakeMs, () => this.destroy());
   }
 
-  /** What the client sends still counts. */
+  /** True while frames from the client are still processed. */
   get acceptsFrames(): boolean {
     return this.#state !== "lingering" && this.#state !== "closed";
   }
@@ -67,7 +69,7 @@ export class Lifetime {
     return id <= this.#lastStream;
   }
 
-  /** The client's SETTINGS came. */
+  /** Completes the handshake and starts the keepalive timer when the client's first SETTINGS frame arrives. */
   onSettings(): void {
     if (this.#state !== "greeting") return;
     this.#state = "open";
@@ -75,7 +77,7 @@ export class Lifetime {
     this.#startKeepaliveTimer(this.#options.limits.keepaliveIntervalMs);
   }
 
-  /** Something came. */
+  /** Records that bytes arrived from the client. */
   recordActivity(): void {
     this.#lastReceivedAt = this.#options.clock.now();
   }
@@ -88,27 +90,30 @@ export class Lifetime {
     this.#options.sendControl(pingFrame(DRAIN_PING));
   }
 
-  /** Closes without waiting for the client. The final GOAWAY tells it that its later requests are safe to repeat. */
+  /**
+   * Closes without waiting for the client. The final GOAWAY shows the client which requests were not processed and are
+   * safe to retry.
+   */
   endDrain(): void {
     if (this.acceptsFrames && this.#lastStream === MAX_STREAM_ID) this.#sendFinalGoAway();
     this.#options.flush();
     this.destroy();
   }
 
-  /** A ping of ours came back. */
+  /** Handles the acknowledgement of one of the server's pings. `pingType` is the first byte of its payload. */
   onPingAck(pingType: number): void {
     if (pingType !== DRAIN_PING || this.#state !== "draining" || this.#lastStream !== MAX_STREAM_ID) return;
     this.#sendFinalGoAway();
     this.closeIfDrained();
   }
 
-  /** The client's GOAWAY: it opens no more streams. */
+  /** Handles a GOAWAY from the client, which will open no more streams. */
   onClientGoAway(): void {
     this.#hasClientGoAway = true;
     this.closeIfDrained();
   }
 
-  /** The last stream is over, perhaps. */
+  /** Starts lingering if the connection is shutting down and no streams are left. */
   closeIfDrained(): void {
     if (this.#options.streams.size > 0 || !this.acceptsFrames) return;
     if (this.#state === "draining" && this.#lastStream !== MAX_STREAM_ID) return this.#linger();
@@ -117,7 +122,7 @@ export class Lifetime {
     this.#linger();
   }
 
-  /** An error of the connection: says so, and ends it. */
+  /** Handles a connection error: sends GOAWAY, starts lingering and closes all streams. */
   fail(code: ErrorCode, text: string): void {
     if (!this.acceptsFrames) return;
     this.#options.sendControl(goAwayFrame(this.#options.streams.lastId, code, text));
@@ -131,7 +136,7 @@ export class Lifetime {
     this.#options.destroy();
   }
 
-  /** The connection is gone. */
+  /** Cancels the timer and closes all streams when the connection closes. */
   onClosed(): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
@@ -154,7 +159,7 @@ export class Lifetime {
     this.#timer = this.#options.clock.after(delayMs, () => this.#checkKeepalive());
   }
 
-  /** Pings a client that has said nothing for long, and cuts one that does not answer. */
+  /** Pings a client that has been silent for the keepalive interval, and disconnects it if it does not respond. */
   #checkKeepalive(): void {
     const { clock, limits } = this.#options;
     const now = clock.now();

@@ -8,7 +8,7 @@ const HOLD = requestFields("/t.T/Hold");
 const EMPTY = new Uint8Array(0);
 const PING = frame(FrameType.ping, 0, 0, new Uint8Array(8));
 
-/** Sends until the server has had enough; returns how often. */
+/** Sends frames until the server responds with GOAWAY, and returns the number sent. */
 function sendUntilGoAway(client: RawClient, make: (n: number) => Uint8Array, maxFrames = 1_000): number {
   let n = 0;
   while (client.goAways.length === 0 && n < maxFrames) client.send(make(n++));
@@ -20,7 +20,7 @@ function assertEnhanceYourCalm(client: RawClient, text: RegExp): void {
   assert.match(client.goAways[0]?.text ?? "", text);
 }
 
-test("clients are told of the limits that they can keep", () => {
+test("the server advertises its stream and header list limits in SETTINGS", () => {
   const client = new TestServer({ maxConcurrentStreams: 7, maxHeaderListBytes: 9_000 }).connect();
   assert.deepEqual(
     client.frames[0]?.payload,
@@ -31,7 +31,7 @@ test("clients are told of the limits that they can keep", () => {
   );
 });
 
-test("streams above the limit are refused, and may be tried again", () => {
+test("a stream above the concurrency limit is refused, and a new one succeeds once a slot is free", () => {
   const server = new TestServer({ maxConcurrentStreams: 2 });
   const client = server.connect();
   for (const id of [1, 3, 5]) client.send(client.script.call(id, "/t.T/Hold", ""));
@@ -43,7 +43,7 @@ test("streams above the limit are refused, and may be tried again", () => {
   assert.deepEqual(client.response(7).texts, ["x"]);
 });
 
-test("a header block in many CONTINUATION frames ends the connection, whether they have content or not", () => {
+test("too many CONTINUATION frames end the connection, even if they are empty", () => {
   for (const content of [EMPTY, Uint8Array.of(0x83)]) {
     const client = new TestServer({ maxContinuations: 10 }).connect();
     client.send(frame(FrameType.headers, 0, 1, EMPTY));
@@ -55,7 +55,7 @@ test("a header block in many CONTINUATION frames ends the connection, whether th
   }
 });
 
-test("a header block that is too long ends the connection before it is read", () => {
+test("an oversized header block ends the connection before it is decoded", () => {
   const client = new TestServer({ maxHeaderListBytes: 50_000 }).connect();
   client.send(frame(FrameType.headers, 0, 1, EMPTY));
   assert.equal(
@@ -65,7 +65,7 @@ test("a header block that is too long ends the connection before it is read", ()
   assertEnhanceYourCalm(client, /more than 50000 bytes/);
 });
 
-test("a list of fields that is too long is answered 431, also one that was short on the wire", () => {
+test("an oversized header list gets status 431, even if it is small when compressed", () => {
   const client = new TestServer({ maxHeaderListBytes: 5_000 }).connect();
   const large: Pairs = [["x", "y".repeat(2_000)]];
   client.send(client.script.headers(1, requestFields("/t.T/Echo", large)), client.script.data(1, prefixed("x"), true));
@@ -78,7 +78,7 @@ test("a list of fields that is too long is answered 431, also one that was short
   assert.deepEqual(client.response(5).texts, ["z"], "the HPACK tables are still in sync");
 });
 
-test("a client that opens streams and resets them may do so only so often", () => {
+test("stream resets by the client or provoked by it are rate limited", () => {
   const resets = { burst: 20, perSecond: 10 };
   for (const end of [
     (client: RawClient, id: number) => client.script.reset(id),
@@ -102,14 +102,14 @@ test("a client that opens streams and resets them may do so only so often", () =
   }
 });
 
-test("a client may give up thousands of calls a second", () => {
+test("the default limits allow a client to cancel thousands of calls per second", () => {
   const server = new TestServer();
   const client = server.connect();
   let id = 1;
   for (let second = 0; second < 8; second++) {
     for (let n = 0; n < 2_000; n++, id += 4) {
       client.send(client.script.headers(id, HOLD), client.script.reset(id));
-      // Its deadline passes at both ends at once.
+      // Simulates a deadline that passes on the client and the server at the same time.
       client.send(client.script.headers(id + 2, requestFields("/t.T/Hold", [["grpc-timeout", "0m"]])));
       client.send(client.script.reset(id + 2));
     }
@@ -118,14 +118,14 @@ test("a client may give up thousands of calls a second", () => {
   }
 });
 
-test("requests that are malformed or too many count as resets, too", () => {
+test("malformed requests and refused streams count against the reset limit", () => {
   const client = new TestServer({ resets: { burst: 5, perSecond: 0 }, maxConcurrentStreams: 0 }).connect();
   const sent = sendUntilGoAway(client, (n) => client.script.headers(1 + 2 * n, n % 2 === 0 ? HOLD : [["x", "y"]]));
   assert.equal(sent, 6);
   assertEnhanceYourCalm(client, /too many streams were reset/);
 });
 
-test("frames that bring nothing on may come only so often", () => {
+test("frames that make no progress are rate limited", () => {
   const idleFrames = { burst: 50, perSecond: 10 };
   for (const [name, bytes] of [
     ["GOAWAY", frame(FrameType.goAway, 0, 0, new Uint8Array(8))],
@@ -155,7 +155,7 @@ test("frames that bring nothing on may come only so often", () => {
   }
 });
 
-test("settings may change only so often, and within one frame it is the last that counts", () => {
+test("SETTINGS frames are rate limited, and the last value within a frame wins", () => {
   const server = new TestServer({ settings: { burst: 20, perSecond: 10 } });
   const client = server.connect();
   const flapping = settingsFrame(Array.from({ length: 1_000 }, (_, n) => [Setting.initialWindowSize, n] as const));
@@ -178,7 +178,7 @@ test("settings may change only so often, and within one frame it is the last tha
   assert.equal(other.response(1).body.length, 8);
 });
 
-test("who asks for acknowledgements and never reads them is cut off", () => {
+test("a client that sends PINGs and never reads the acknowledgements is disconnected", () => {
   const server = new TestServer({ maxQueuedControlFrames: 100, maxPingStrikes: 1e9 });
   const client = server.connect();
   client.wire.isStalled = true;
@@ -188,7 +188,7 @@ test("who asks for acknowledgements and never reads them is cut off", () => {
   assert.equal(server.grpcServer.connections, 0);
 });
 
-test("who asks for more answers than it reads is refused further ones, and in the end cut off", () => {
+test("a client that does not read its responses gets UNAVAILABLE, and is eventually disconnected", () => {
   for (const path of ["/t.T/Size", "/t.T/Stream"]) {
     const server = new TestServer({ maxUnreadBytes: 1 << 20, maxQueuedControlFrames: 10 });
     const client = server.connect();
@@ -206,7 +206,7 @@ test("who asks for more answers than it reads is refused further ones, and in th
   }
 });
 
-test("who is refused an answer has those that waited, and further ones when there is room again", () => {
+test("a client that exceeded maxUnreadBytes still receives the queued responses, and later calls succeed", () => {
   const server = new TestServer({ maxUnreadBytes: 1 << 20 });
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   for (let id = 1; id < 20; id += 2) client.send(client.script.call(id, "/t.T/Size", "200000"));
@@ -221,7 +221,7 @@ test("who is refused an answer has those that waited, and further ones when ther
   assert.equal(client.response(21).messages[0]?.length, 200_000);
 });
 
-test("however much waits for a client, small answers are kept for it, and services hear at once of streams that are not", () => {
+test("with a full send buffer, small unary responses are still queued, and a rejected stream write cancels its call immediately", () => {
   const server = new TestServer({ maxUnreadBytes: 1 << 20 });
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   for (const id of [1, 3]) client.send(client.script.call(id, "/t.T/Stream", ""));
@@ -241,14 +241,14 @@ test("however much waits for a client, small answers are kept for it, and servic
   );
 });
 
-test("large answers are made as their client reads them", () => {
+test("large responses are built only as fast as the client reads them", () => {
   const server = new TestServer({ maxUnreadBytes: 1 << 20, maxResponsesAheadBytes: 300_000 });
   const client = server.connect([[Setting.initialWindowSize, 1 << 20]]);
   const ids = Array.from({ length: 50 }, (_, n) => 1 + 2 * n);
   for (const id of ids) client.send(client.script.call(id, "/t.T/LargeSize", "200000"));
   server.clock.runImmediates();
   assert.equal(server.fairQueueRuns, 2);
-  // Other answers go their way, and those that are given up make room for nobody else.
+  // Cancelling a queued call runs its work immediately, but lets no other queued call run.
   client.send(client.script.reset(99), client.script.reset(97));
   assert.equal(server.fairQueueRuns, 4);
   assert.equal(server.grpcServer.calls, 48);
@@ -259,7 +259,7 @@ test("large answers are made as their client reads them", () => {
   assert.equal(client.wire.isClosed, false);
 });
 
-test("who has more than enough of large answers waiting is still sent other messages", () => {
+test("a backlog of large responses from the fair queue does not cause other messages to be rejected", () => {
   const server = new TestServer({ maxUnreadBytes: 1 << 20, maxResponsesAheadBytes: 300_000 });
   const client = server.connect([[Setting.initialWindowSize, 1 << 21]]);
   for (const id of [1, 3]) client.send(client.script.call(id, "/t.T/LargeSize", String(1 << 20)));
@@ -273,7 +273,7 @@ test("who has more than enough of large answers waiting is still sent other mess
   assert.equal(client.response(3).messages[0]?.length, 1 << 20);
 });
 
-test("an answer that could never wait whole fails its own call, and no other", () => {
+test("a response larger than maxUnreadBytes fails only its own call", () => {
   const server = new TestServer({ maxUnreadBytes: 1 << 20 });
   const client = server.connect();
   const refused = [8, `grpc: trying to send message larger than max (${(1 << 20) + 1} vs. ${1 << 20})`];
@@ -285,7 +285,7 @@ test("an answer that could never wait whole fails its own call, and no other", (
   assert.deepEqual(client.response(5).texts, ["next"]);
 });
 
-test("answers that nobody wants any more do not count", () => {
+test("the responses of reset streams do not count against maxUnreadBytes", () => {
   const server = new TestServer({ maxUnreadBytes: 1 << 20 });
   const client = server.connect([[Setting.initialWindowSize, 0]]);
   for (let id = 1; id < 100; id += 2) {
@@ -295,7 +295,7 @@ test("answers that nobody wants any more do not count", () => {
   assert.equal(client.wire.isClosed, false);
 });
 
-test("what was begun and not finished is bounded, and what is only announced costs nothing", () => {
+test("partial requests are limited by the memory that they use, not by their announced length", () => {
   const server = new TestServer({ maxUnfinishedBytes: 1_000_000 });
   const client = server.connect();
   const begin = (id: number, bytes: number): void => {
@@ -309,7 +309,7 @@ test("what was begun and not finished is bounded, and what is only announced cos
   assert.equal(client.response(id - 2).status, 8);
   assert.match(client.response(id - 2).message, /too many large requests in flight/);
   assert.equal(server.grpcServer.calls, 200 + Math.floor((1_000_000 - 200 * 1_024) / (8 * 15_995)));
-  // What is given up makes room again.
+  // Resetting streams frees their memory.
   for (let n = 0; n < 150; n++) client.send(client.script.reset(1 + 2 * n));
   begin(id, 16_000);
   assert.equal(client.response(id).status, null);
@@ -329,7 +329,7 @@ test("large requests are bounded across connections, and each connection keeps a
   assert.deepEqual(open, [200, 256, 258]);
 });
 
-test("requests that are not answered are bounded, whole or not", () => {
+test("both partial and complete requests count against the memory limit until they get a response", () => {
   const server = new TestServer({ maxUnfinishedBytes: 1_000_000 });
   const client = server.connect();
   const message = prefixed("x".repeat(10_000));
@@ -337,7 +337,7 @@ test("requests that are not answered are bounded, whole or not", () => {
   for (let n = 0; n < 101; n++) begin(1 + 2 * n);
   assert.equal(server.grpcServer.calls, 100);
   assert.equal(client.response(201).status, 8);
-  // Those that are whole take as much memory until they are answered.
+  // Complete requests hold the same memory until they get a response.
   for (let n = 0; n < 50; n++) client.send(client.script.data(1 + 2 * n, EMPTY, true));
   assert.equal(server.held.length, 50);
   client.send(client.script.call(203, "/t.T/Hold", "x".repeat(10_000)));
@@ -349,7 +349,7 @@ test("requests that are not answered are bounded, whole or not", () => {
   assert.equal(client.response(305).status, 8);
 });
 
-test("messages that came in pieces and are whole do not count any more", () => {
+test("reassembled stream messages stop counting against the memory limit once delivered", () => {
   const server = new TestServer({ maxUnfinishedBytes: 100_000 });
   const client = server.connect();
   client.send(client.script.headers(1, requestFields("/t.T/Bidi")));
@@ -360,7 +360,7 @@ test("messages that came in pieces and are whole do not count any more", () => {
   assert.equal(server.bidis[0]?.messages.length, 50);
 });
 
-test("pings may come every five seconds, or when something was sent in between; else there are three strikes", () => {
+test("pings are allowed every five seconds or after a response, and the third early ping causes GOAWAY", () => {
   const server = new TestServer();
   const polite = server.connect();
   for (let n = 0; n < 20; n++) {
@@ -378,7 +378,7 @@ test("pings may come every five seconds, or when something was sent in between; 
   assert.deepEqual(hasty.goAways, [{ lastStream: 0, code: ErrorCode.enhanceYourCalm, text: "too_many_pings" }]);
 });
 
-test("clients may ask how long the way of each answer was, as many libraries do", () => {
+test("a client may ping after every response, as bandwidth estimators do", () => {
   const server = new TestServer({ idleFrames: { burst: 10, perSecond: 0 } });
   const client = server.connect();
   for (let n = 0; n < 100; n++) {
@@ -389,7 +389,7 @@ test("clients may ask how long the way of each answer was, as many libraries do"
   assert.equal(client.count(FrameType.ping), 100);
 });
 
-test("a small window that is opened often does not make many small frames out of one turn", () => {
+test("a tiny window that is then enlarged does not fragment the response into many small frames", () => {
   const client = new TestServer().connect([[Setting.initialWindowSize, 0]]);
   client.send(client.script.call(1, "/t.T/Echo", "x".repeat(1_000)));
   const update = frame(FrameType.windowUpdate, 0, 1, Uint8Array.of(0, 0, 0, 1));

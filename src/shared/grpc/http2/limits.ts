@@ -1,63 +1,84 @@
-/** What one client may do to us, each limit with what happens beyond it. */
+/** The limits that the server imposes on clients, and what happens when each is exceeded. */
 
-/** So many at once, and so many more for each second that passes. */
+/** The parameters of a token bucket: its capacity and its refill rate. */
 export interface RateLimit {
   readonly burst: number;
   readonly perSecond: number;
 }
 
 export interface Limits {
-  /** Streams open at once; a client that knows of the limit waits, others are answered REFUSED_STREAM. */
+  /** The maximum number of open streams per connection. A compliant client waits; excess streams get REFUSED_STREAM. */
   readonly maxConcurrentStreams: number;
   /**
-   * Bytes of answers that wait for the client to read. A message above it is not sent: its call is answered UNAVAILABLE, or
-   * RESOURCE_EXHAUSTED if the message has more by itself.
+   * The maximum response bytes queued for the client to read. A message that would exceed it is not sent. Its call
+   * fails with UNAVAILABLE, or with RESOURCE_EXHAUSTED if the message alone exceeds the limit.
    */
   readonly maxUnreadBytes: number;
   /**
-   * Bytes of answers made in their turn (`Call.inTurn`) that wait for the client to read; above it no further ones are made
-   * until it has. They do not count as unread.
+   * The limit on unread bytes of responses built through the fair queue (`Call.scheduleWork`). Once it is reached, no
+   * more are built until the client reads. These bytes do not count against `maxUnreadBytes`.
    */
   readonly maxResponsesAheadBytes: number;
-  /** Memory of requests that have begun and are not answered; a call above it is answered RESOURCE_EXHAUSTED. */
+  /**
+   * The maximum memory held by one connection's unfinished requests. A call that exceeds it fails with
+   * RESOURCE_EXHAUSTED.
+   */
   readonly maxUnfinishedBytes: number;
-  /** The same for all connections together. Above it, large requests of connections with more than 1/128 of it are refused. */
+  /**
+   * The maximum memory held by the unfinished requests of all connections. Above it, large requests are rejected on
+   * connections that hold more than 1/128 of this limit.
+   */
   readonly maxTotalUnfinishedBytes: number;
-  /** Octets of one request's header fields (RFC 9113 §6.5.2); above it the call is answered 431. */
+  /**
+   * The maximum size of a request's header list, in octets (RFC 9113 §6.5.2). A larger request gets HTTP status 431.
+   */
   readonly maxHeaderListBytes: number;
-  /** CONTINUATION frames of one header block (CVE-2024-27983 and its kind); above it GOAWAY ENHANCE_YOUR_CALM. */
+  /**
+   * The maximum number of CONTINUATION frames per header block (CVE-2024-27983 and similar). Exceeding it causes GOAWAY
+   * with ENHANCE_YOUR_CALM.
+   */
   readonly maxContinuations: number;
   /**
-   * Acknowledgements, resets and the like that wait for the client to read, and messages that were not sent as too much
-   * waited; above it the connection is cut.
+   * The maximum number of queued control frames, such as acknowledgements and resets. It also limits how many
+   * consecutive messages may be rejected because of `maxUnreadBytes`. Exceeding it closes the connection.
    */
   readonly maxQueuedControlFrames: number;
   /**
-   * Streams that end by a reset, whoever resets: calls that were begun for nothing (CVE-2023-44487, CVE-2025-8671).
-   * Above it GOAWAY ENHANCE_YOUR_CALM.
+   * The rate limit for streams that either side resets, which waste the work of starting a call (CVE-2023-44487,
+   * CVE-2025-8671). Exceeding it causes GOAWAY with ENHANCE_YOUR_CALM.
    */
   readonly resets: RateLimit;
   /**
-   * Frames that bring nothing on: acknowledgements, PING with nothing sent since the last one, PRIORITY, GOAWAY, DATA without
-   * data, unknown ones, ones for streams that are gone. Above it GOAWAY ENHANCE_YOUR_CALM.
+   * The rate limit for frames that make no progress: acknowledgements, a PING with no response sent since the previous
+   * one, PRIORITY, GOAWAY, empty DATA, unknown frames and frames for closed streams. Exceeding it causes GOAWAY with
+   * ENHANCE_YOUR_CALM.
    */
   readonly idleFrames: RateLimit;
-  /** SETTINGS, each of which may change the windows of all streams. Above it GOAWAY ENHANCE_YOUR_CALM. */
+  /**
+   * The rate limit for SETTINGS frames, each of which may change the windows of all streams. Exceeding it causes GOAWAY
+   * with ENHANCE_YOUR_CALM.
+   */
   readonly settings: RateLimit;
-  /** A client that pings more often, with nothing sent to it in between, gets so many strikes, then GOAWAY. */
+  /**
+   * A PING that arrives sooner than this, with no response sent in between, is a strike. More than `maxPingStrikes`
+   * strikes cause GOAWAY.
+   */
   readonly minPingIntervalMs: number;
   readonly maxPingStrikes: number;
-  /** The preface and the first SETTINGS must have come by then. */
+  /** The time within which the preface and the first SETTINGS frame must arrive. */
   readonly handshakeMs: number;
-  /** A connection on which nothing comes for this long is pinged. */
+  /** The server sends a PING after receiving nothing for this long. */
   readonly keepaliveIntervalMs: number;
-  /** And cut when nothing has come this long after. */
+  /** The server closes the connection if it receives nothing for this long after its PING. */
   readonly keepaliveTimeoutMs: number;
-  /** How long a client has, after the last words to it, to read them and to close. */
+  /** How long the client has to read the final frames and disconnect before the server closes the connection. */
   readonly lingerMs: number;
 }
 
-/** What etcd's server allows, where it has such a limit; otherwise far above what clients were seen to do. */
+/**
+ * The defaults match etcd's server where it has such a limit. The others are far above the observed behaviour of
+ * clients.
+ */
 export const DEFAULT_LIMITS: Limits = {
   maxConcurrentStreams: 10_000,
   maxUnreadBytes: 256 * 1024 * 1024,
@@ -67,8 +88,9 @@ export const DEFAULT_LIMITS: Limits = {
   maxHeaderListBytes: 64 * 1024,
   maxContinuations: 16,
   maxQueuedControlFrames: 10_000,
-  // A client whose every call runs out of time resets as many streams as it may have, again and again, and half of them when
-  // they are gone already. That is no more work than calls that are answered: no answer is made for who has given up.
+  // A client whose calls all time out repeatedly resets as many streams as it may open, and half of those resets arrive
+  // after the stream has closed. That costs no more than completed calls, because no response is built for a cancelled
+  // call.
   resets: { burst: 10_000, perSecond: 10_000 },
   idleFrames: { burst: 10_000, perSecond: 10_000 },
   settings: { burst: 100, perSecond: 10 },

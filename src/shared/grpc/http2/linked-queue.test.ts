@@ -9,7 +9,7 @@ class Thing implements Linked<Thing> {
   next: Thing | null = null;
 }
 
-test("things leave in the order in which they came, or from where they stand", () => {
+test("shifts elements in FIFO order and removes them from any position", () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: -3, max: 9 }), { maxLength: 100, size: "max" }), (steps) => {
       const queue = new LinkedQueue<Thing>();

@@ -1,4 +1,4 @@
-/** What can stand in a queue: one at a time. */
+/** An element of a `LinkedQueue`. It can be in only one queue at a time. */
 export interface Linked<T extends Linked<T>> {
   queue: LinkedQueue<T> | null;
   previous: T | null;
@@ -6,10 +6,10 @@ export interface Linked<T extends Linked<T>> {
 }
 
 /**
- * Things one behind the other, linked by themselves: a queue that costs nothing, and that anything leaves at once, from
- * wherever it stands.
+ * An intrusive doubly linked FIFO queue. The elements hold the links, so the queue allocates nothing, and any element
+ * can be removed in O(1).
  *
- *     #first ─▶ thing ◀previous─next▶ thing ◀previous─next▶ thing ◀─ #last
+ *     #first ─▶ item ◀previous─next▶ item ◀previous─next▶ item ◀─ #last
  */
 export class LinkedQueue<T extends Linked<T>> {
   #first: T | null = null;
@@ -19,7 +19,7 @@ export class LinkedQueue<T extends Linked<T>> {
     return this.#first === null;
   }
 
-  /** The one in front; those behind it follow by `next`. */
+  /** The first element, or null if the queue is empty. Follow `next` to reach the others. */
   get first(): T | null {
     return this.#first;
   }
@@ -38,7 +38,7 @@ export class LinkedQueue<T extends Linked<T>> {
     return item;
   }
 
-  /** Takes out what stands in this queue. */
+  /** Removes an element, which must be in this queue. */
   remove(item: T): void {
     const { previous, next } = item;
     if (previous === null) this.#first = next;

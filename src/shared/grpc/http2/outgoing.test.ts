@@ -4,7 +4,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { TestServer } from "../testing/test-server.ts";
 
-test("messages that are out are kept no longer, also while others always wait behind them", async () => {
+test("sent messages are garbage-collected even if the stream's queue never empties", async () => {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
   const server = new TestServer();
@@ -21,7 +21,7 @@ test("messages that are out are kept no longer, also while others always wait be
     write();
     client.allow(0, 10_005);
     client.allow(1, 10_005);
-    // What the client keeps of it is none of our business.
+    // Discard the body that the test client has accumulated; only the server's memory is under test.
     client.response(1).body = new Uint8Array(0);
   }
   await new Promise((resolve) => setImmediate(resolve));

@@ -1,43 +1,47 @@
 /**
- * The half of a stream on which one end sends, as its `Sender` works on it for every frame: messages that wait, how much
- * of the first is out, and what the peer still takes. Both ends' streams are made on it, so that a stream is one object.
+ * The sending half of a stream: the queued messages, the progress of the current message, and the send window. The
+ * `Sender` updates it for every frame. Client and server streams extend this class, so that each stream is a single
+ * object.
  */
 import { PREFIX_BYTES } from "../partial-message.ts";
 import type { OutgoingMessage } from "../split-message.ts";
 import { Flag } from "./frames.ts";
 import type { Linked, LinkedQueue } from "./linked-queue.ts";
 
-/** Bytes that may wait on one stream before it says that it is full, and when it says that there is room again. */
+/** Backpressure thresholds, in queued bytes. A stream becomes full at `HIGH_WATER` and is drained at `LOW_WATER`. */
 const HIGH_WATER = 1 << 20;
 const LOW_WATER = HIGH_WATER / 4;
-/** Places of messages that are out, before the list is cut. */
+/** Number of cleared slots that the message list may start with before it is compacted. */
 const MAX_CLEARED_SLOTS = 1_024;
 
 export abstract class Outgoing<S extends Outgoing<S>> implements Linked<S> {
-  /** 0 until it has one: numbers are given in the order in which streams begin. */
+  /** The stream ID, or 0 until one is assigned. IDs are assigned in the order in which streams are opened. */
   id: number;
-  /** Bytes of DATA that we may send; below 0 after the peer made it smaller. */
+  /** The stream's send window, in bytes. It can become negative if the peer reduces SETTINGS_INITIAL_WINDOW_SIZE. */
   sendWindow: number;
   headersSent = false;
   isClosed = false;
-  /** The queue that it stands in, and its neighbours there. */
+  /** The queue that contains this stream, if any, and the stream's neighbours in it. */
   queue: LinkedQueue<S> | null = null;
   previous: S | null = null;
   next: S | null = null;
-  /** The message that goes out; bytes of it, its prefix among them, that are out. */
+  /** The message being sent, and how many of its bytes have been sent, including the prefix. */
   message: OutgoingMessage | null = null;
   sentBytes = 0;
   /** Length of the gRPC prefix before each message. 0 for the chunks of a plain HTTP body, which must not be empty. */
   prefixBytes: number = PREFIX_BYTES;
-  /** Messages that are out as a whole. */
+  /** Number of messages that have been sent completely. */
   sentMessages = 0;
-  /** Of messages that are not out. */
+  /** Total size of the messages that have not been sent completely. */
   queuedBytes = 0;
-  /** Enough is queued. */
+  /** True from when `queuedBytes` reaches `HIGH_WATER` until it falls to `LOW_WATER`. */
   isFull = false;
-  /** Of the frame that a message ends with. Not `none`: there is only one message, and the stream ends with it. */
+  /**
+   * Flags of the DATA frame that completes the last queued message. Anything but `none` means that the stream has a
+   * single message and ends with it.
+   */
   lastFrameFlags: number = Flag.none;
-  /** Messages behind `message`, from `#head` on; null where one was taken. */
+  /** The messages queued after `message`, starting at index `#head`. Earlier slots are null. */
   #waiting: (OutgoingMessage | null)[] | null = null;
   #head = 0;
 
@@ -46,7 +50,10 @@ export abstract class Outgoing<S extends Outgoing<S>> implements Linked<S> {
     this.sendWindow = sendWindow;
   }
 
-  /** The message is out: takes the next one. Returns whether there is room again after there was none. */
+  /**
+   * Advances to the next message after the current one has been sent. Returns true if the stream was full and has just
+   * drained.
+   */
   messageSent(): boolean {
     this.queuedBytes -= this.message?.length ?? 0;
     this.sentBytes = 0;
@@ -65,7 +72,7 @@ export abstract class Outgoing<S extends Outgoing<S>> implements Linked<S> {
       this.#head = 0;
       return;
     }
-    // The list may be there for long, and must not keep what is out.
+    // The list may be long-lived, so it must not retain sent messages.
     waiting[this.#head] = null;
     this.#head += 1;
     if (this.#head <= MAX_CLEARED_SLOTS) return;
@@ -73,7 +80,7 @@ export abstract class Outgoing<S extends Outgoing<S>> implements Linked<S> {
     this.#head = 0;
   }
 
-  /** It is over: nothing of it waits any longer, and nothing will. */
+  /** Marks the stream as closed, removes it from its queue and drops its queued messages. */
   close(this: S): void {
     this.isClosed = true;
     this.queue?.remove(this);
@@ -89,7 +96,7 @@ export abstract class Outgoing<S extends Outgoing<S>> implements Linked<S> {
     if (this.queuedBytes >= HIGH_WATER) this.isFull = true;
   }
 
-  /** Nothing waits any longer. */
+  /** Drops all queued messages. */
   protected dequeueAll(): void {
     this.message = null;
     this.#waiting = null;

@@ -1,7 +1,7 @@
 /**
- * Holds clients to a decent interval between pings, as etcd's server does (its gRPC library's enforcement policy): each
- * ping that comes too early is a strike, and whatever is sent to the client makes up for all strikes before, for its
- * library may well ask how long the way of that was.
+ * Enforces a minimum interval between a client's pings, like the keepalive enforcement policy of etcd's gRPC server.
+ * Each early ping counts as a strike. Sending headers or data to the client resets the strikes, because its gRPC
+ * library may respond with a ping to measure the round-trip time.
  */
 import type { Limits } from "./limits.ts";
 
@@ -15,9 +15,9 @@ export class PingGuard {
   }
 
   /**
-   * A ping came.
-   * @param hasAnswered whether something was sent since the one before
-   * @returns false if these were too many
+   * Records a ping.
+   * @param hasSentStreamFrames whether headers or data were sent to the client since its previous ping
+   * @returns false if the client has exceeded `maxPingStrikes`
    */
   allows(now: number, hasSentStreamFrames: boolean): boolean {
     const sinceMs = now - this.#lastAt;

@@ -1,19 +1,19 @@
-/** The header fields of a request, and what HTTP/2 demands of them (RFC 9113 §8.2, §8.3). */
+/** Parses and validates the header fields of a request (RFC 9113 §8.2, §8.3). */
 import type { Field } from "../hpack/field.ts";
 
 export interface RequestHead {
   readonly fields: readonly Field[];
-  /** ":method"; empty if malformed. */
+  /** The value of ":method". Empty if the request is malformed. */
   readonly method: string;
-  /** ":path"; empty if malformed, and for a CONNECT. */
+  /** The value of ":path". Empty if the request is malformed or is a CONNECT. */
   readonly path: string;
-  /** What "content-length" says the DATA frames bring; -1 if it was not sent. */
+  /** The value of "content-length", or -1 if the header is absent. */
   readonly contentLength: number;
-  /** Why the request must be reset and not be answered; null for a sound one. */
+  /** The reason why the request is malformed and its stream must be reset, or null if it is valid. */
   readonly malformed: string | null;
 }
 
-/** Fields about one connection only, which HTTP/2 has other means for (RFC 9113 §8.2.2). */
+/** Connection-specific header fields, which HTTP/2 forbids (RFC 9113 §8.2.2). */
 export const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
   "connection",
   "keep-alive",
@@ -88,7 +88,7 @@ export function readRequestHead(fields: readonly Field[]): RequestHead {
   return { fields, method, path, contentLength, malformed: null };
 }
 
-/** Why the fields behind a body are malformed; null if they are not. */
+/** Returns the reason why a request's trailers are malformed, or null if they are valid. */
 export function findTrailersError(fields: readonly Field[]): string | null {
   for (const { name, validationError } of fields) {
     if (validationError !== null) return validationError;

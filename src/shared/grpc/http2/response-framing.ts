@@ -4,13 +4,16 @@ import type { Framing } from "./sender.ts";
 import type { Slab } from "./slab.ts";
 import type { Stream } from "./stream.ts";
 
-/** What stands around the messages of an answer: a header block in front, trailers behind, or both in one. */
+/**
+ * Writes the frames around a response's messages: the headers before them and the trailers after them, or a single
+ * Trailers-Only block.
+ */
 export class ResponseFraming implements Framing<Stream> {
   readonly blocks: BlockWriter = new BlockWriter();
   readonly #head: Uint8Array;
   readonly #onSent: (stream: Stream) => void;
 
-  /** @param head the header block that each answer with messages begins with */
+  /** @param head the default header block of a response that has messages */
   constructor(head: Uint8Array, onSent: (stream: Stream) => void) {
     this.#head = head;
     this.#onSent = onSent;
@@ -36,7 +39,10 @@ export class ResponseFraming implements Framing<Stream> {
     if (stream.trailers === null) stream.consumer?.drained();
   }
 
-  /** A client that has not said all is told that nobody listens any more (RFC 9113 §8.1). */
+  /**
+   * Ends the response. If the request is still incomplete, also sends RST_STREAM with NO_ERROR so that the client stops
+   * sending (RFC 9113 §8.1).
+   */
   #finish(stream: Stream, slab: Slab, block: Uint8Array | null): true {
     if (block === null) {
       putFrameHeader(slab.bytes, slab.at, 0, FrameType.data, Flag.endStream, stream.id);

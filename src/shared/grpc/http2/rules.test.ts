@@ -9,7 +9,7 @@ const ECHO = requestFields("/t.T/Echo");
 const HOLD = requestFields("/t.T/Hold");
 const body = Uint8Array.of(0, 0, 0, 0, 0);
 
-/** Frames that break a rule, which begin with streams of their own. */
+/** Builds a sequence of frames that violates the protocol. The sequence opens any streams that it needs. */
 type Violation = (script: Script) => readonly Uint8Array[];
 
 const CONNECTION_ERRORS: readonly (readonly [string, number, Violation])[] = [
@@ -150,7 +150,7 @@ const MALFORMED: readonly (readonly [string, readonly (readonly [string, string]
   ["the CONNECT method and a :path", ECHO.map(([name, value]) => [name, name === ":method" ? "CONNECT" : value])],
 ];
 
-/** Each concerns stream 1 alone. */
+/** Violations that affect only stream 1. */
 const STREAM_ERRORS: readonly (readonly [string, number, Violation])[] = [
   ...MALFORMED.map(
     ([name, fields]) =>
@@ -211,7 +211,7 @@ const STREAM_ERRORS: readonly (readonly [string, number, Violation])[] = [
 ];
 
 for (const [name, code, violation] of CONNECTION_ERRORS) {
-  test(`${name}: the connection ends, and says why`, () => {
+  test(`${name}: closes the connection with a GOAWAY that gives the error code and a reason`, () => {
     const server = new TestServer();
     const { grpcServer, clock } = server;
     const client = server.connect();
@@ -231,7 +231,7 @@ for (const [name, code, violation] of CONNECTION_ERRORS) {
 }
 
 for (const [name, code, violation] of STREAM_ERRORS) {
-  test(`${name}: the stream is reset, the connection goes on`, () => {
+  test(`${name}: resets the stream and keeps the connection usable`, () => {
     const server = new TestServer();
     const { grpcServer, clock } = server;
     const client = server.connect();

@@ -5,7 +5,7 @@ import { Outgoing } from "./outgoing.ts";
 import { Sender } from "./sender.ts";
 import { Slab } from "./slab.ts";
 
-/** A stream that counts how often somebody looks whether it may send. */
+/** A stream that counts the reads of its send window. */
 class CountingStream extends Outgoing<CountingStream> {
   windowReads = 0;
 
@@ -25,7 +25,7 @@ class CountingStream extends Outgoing<CountingStream> {
   }
 }
 
-test("a connection's window that opens byte by byte has few streams looked at, however many wait for it", () => {
+test("opening the connection window one byte at a time does not scan all blocked streams", () => {
   const sent: number[] = [];
   const sender = new Sender<CountingStream>(new TestWire(() => undefined), new Slab(), {
     begin: () => false,

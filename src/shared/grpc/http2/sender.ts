@@ -1,13 +1,13 @@
 /**
- * What one connection has to send, and when it may: acknowledgements and the like first, then the streams in turn, a
- * frame each, within the peer's windows, and no faster than the system takes it (RFC 9113 §5.2, §6.9).
+ * Schedules the outgoing frames of one connection. Control frames go first. Streams then send one frame each,
+ * round-robin, subject to the peer's flow-control windows and to backpressure from the socket (RFC 9113 §5.2, §6.9).
  *
- *     control ─┐                                    ┌─▶ drained, sent: told when the bytes are on their way
+ *     control ─┐                                    ┌─▶ drained, sent: called after the write
  *     ready ───┴▶ slab ─▶ one write ─▶ connection ──┘
- *     starved: streams that wait for the connection's window
+ *     starved: streams that are blocked on the connection window
  *
- * A stream whose own window is used up stands nowhere: the peer's WINDOW_UPDATE puts it back. Both ends of a connection
- * send so; what stands around a stream's messages is theirs to say (`Framing`).
+ * A stream that has exhausted its own window is in no queue until the peer's WINDOW_UPDATE schedules it again. Both the
+ * client and the server use this class; each supplies a `Framing` for the frames around a stream's messages.
  */
 import type { Connection } from "../../../environment.ts";
 import { PREFIX_BYTES } from "../partial-message.ts";
@@ -25,28 +25,34 @@ import { LinkedQueue } from "./linked-queue.ts";
 import type { Outgoing } from "./outgoing.ts";
 import { MIN_FREE_BYTES, type Slab } from "./slab.ts";
 
-/** Room that a stream is given a turn in: for all header blocks and frame headers, and for some data. */
+/** Free slab space needed to serve a stream: enough for all its header blocks and frame headers, plus some data. */
 const STEP_BYTES = MIN_FREE_BYTES / 2;
-/** Of that, what is not for data: longer header blocks and control frames there are none. */
+/** The part of `STEP_BYTES` that is reserved for headers. No header block or control frame is larger. */
 const HEADERS_BYTES = STEP_BYTES / 2;
-/** After so many bytes the others' turn comes, also if this peer reads as fast as we write. */
+/** `pump` returns after this many bytes, so that a peer that reads quickly cannot starve other connections. */
 const MAX_PUMP_BYTES = 1 << 20;
-/** The longest header block that the room for headers has place for, with its frame's header and that of the data. */
+/** The largest header block that fits in `HEADERS_BYTES` together with the headers of the frames around it. */
 export const MAX_BLOCK_BYTES: number = HEADERS_BYTES - 4 * FRAME_HEADER_BYTES;
 
-/** What stands around the messages of a stream, at one end or the other. */
+/** Writes the frames before and after a stream's messages. The client and the server each implement it. */
 export interface Framing<S> {
-  /** Writes what comes before the first message. True: that was all. */
+  /** Writes the frames that precede the first message. Returns true if they also end the stream. */
   begin(stream: S, slab: Slab): boolean;
-  /** Nothing waits: writes what comes behind the last message, if that was it. Whether the stream's last frame is written. */
+  /**
+   * Called when no message is queued. Writes the closing frames, if any are due. Returns true if the stream's last
+   * frame has been written.
+   */
   end(stream: S, slab: Slab): boolean;
-  /** The bytes of its last frame are on their way. */
+  /** Called after the stream's last frame has been passed to the connection. */
   sent(stream: S): void;
-  /** There is room for messages again, after there was none. */
+  /** Called when a stream that was full can accept messages again. */
   drained(stream: S): void;
 }
 
-/** What became of a stream's turn. */
+/**
+ * Outcomes of serving a stream: it cannot send more for now, has more to send, is blocked on the connection window, or
+ * has ended.
+ */
 const DONE = 0;
 const MORE = 1;
 const STARVED = 2;
@@ -54,13 +60,13 @@ const FINISHED = 3;
 type Outcome = typeof DONE | typeof MORE | typeof STARVED | typeof FINISHED;
 
 export class Sender<S extends Outgoing<S>> {
-  /** Bytes of DATA that the peer takes on the whole connection. */
+  /** The connection's send window, in bytes. */
   window: number = DEFAULT_WINDOW;
-  /** The largest frame that the peer takes. */
+  /** The peer's SETTINGS_MAX_FRAME_SIZE. */
   maxFrame: number = DEFAULT_MAX_FRAME;
-  /** Of messages that wait. */
+  /** Total size of the queued messages of all streams. */
   queuedBytes = 0;
-  /** Something other than acknowledgements was sent since this was set to false. */
+  /** Set whenever a stream is served; control frames do not count. The connection clears it when a ping arrives. */
   hasSentStreamFrames = false;
   readonly #connection: Connection;
   readonly #slab: Slab;
@@ -70,7 +76,7 @@ export class Sender<S extends Outgoing<S>> {
   readonly #starved = new LinkedQueue<S>();
   readonly #finished = new LinkedQueue<S>();
   #drained: S[] = [];
-  /** The system has not taken all that was written. */
+  /** True while the socket still buffers bytes of an earlier write. */
   #isBlocked = false;
 
   constructor(connection: Connection, slab: Slab, framing: Framing<S>) {
@@ -79,42 +85,47 @@ export class Sender<S extends Outgoing<S>> {
     this.#framing = framing;
   }
 
-  /** Frames that wait. */
+  /** Number of queued control frames. */
   get queuedControlFrames(): number {
     return this.#control.length;
   }
 
-  /** `pump` would do something. */
+  /** Whether `pump` has anything to send. */
   get hasWork(): boolean {
     return this.hasStreams || (!this.#isBlocked && this.#control.length > 0);
   }
 
-  /** `pump` would send something of a stream. */
+  /** Whether `pump` has a stream to serve. */
   get hasStreams(): boolean {
     return !this.#isBlocked && (!this.#ready.isEmpty || (this.window > 0 && !this.#starved.isEmpty));
   }
 
-  /** A whole frame, in front of all streams' frames. */
+  /** Queues a complete control frame, which is sent before the frames of any stream. */
   queueControl(frame: Uint8Array): void {
     this.#control.push(frame);
   }
 
-  /** The stream has something to send, or may go on. */
+  /**
+   * Schedules a stream that has something to send or whose window has opened. Does nothing if it is already in a queue.
+   */
   schedule(stream: S): void {
     if (stream.queue === null) this.#ready.push(stream);
   }
 
-  /** The peer takes more on the whole connection. */
+  /** Applies a WINDOW_UPDATE to the connection window. */
   increaseWindow(increment: number): void {
     this.window += increment;
   }
 
-  /** The system took all that was written. */
+  /** Allows writes again after the socket has drained. */
   unblock(): void {
     this.#isBlocked = false;
   }
 
-  /** Writes what may be sent now; some of it may be left, to be sent in another turn. */
+  /**
+   * Writes the frames that can be sent now. Stops after `MAX_PUMP_BYTES`, so work may remain for a later event-loop
+   * iteration.
+   */
   pump(): void {
     const slab = this.#slab;
     let remaining = MAX_PUMP_BYTES;
@@ -154,8 +165,8 @@ export class Sender<S extends Outgoing<S>> {
   }
 
   /**
-   * Those that have waited for the window come first, and only as many as it has room for: a peer that opens it byte by byte
-   * must not have all of them looked at each time.
+   * Returns the next stream to serve. Streams that were blocked on the connection window go first, but only while the
+   * window is open. Otherwise a peer that opens it one byte at a time would cause a scan of all of them for each byte.
    */
   #next(): S | null {
     return (this.window > 0 ? this.#starved.shift() : null) ?? this.#ready.shift();
@@ -173,7 +184,7 @@ export class Sender<S extends Outgoing<S>> {
     if (n > 0) this.#control = control.slice(n);
   }
 
-  /** One frame of data at most, and what headers go with it. */
+  /** Writes at most one DATA frame of the stream, plus its headers or trailers if they are due. */
   #step(stream: S): Outcome {
     this.hasSentStreamFrames = true;
     if (!stream.headersSent) {
@@ -187,7 +198,7 @@ export class Sender<S extends Outgoing<S>> {
     return this.#framing.end(stream, this.#slab) ? FINISHED : DONE;
   }
 
-  /** Writes one frame, with as many of the queued messages as fit. False: not a byte. */
+  /** Writes one DATA frame with as many of the queued messages as fit. Returns false if no byte could be written. */
   #writeData(stream: S): boolean {
     const slab = this.#slab;
     const capacity = Math.min(stream.sendWindow, this.window, this.maxFrame, slab.freeBytes - HEADERS_BYTES);
@@ -230,7 +241,7 @@ export class Sender<S extends Outgoing<S>> {
   }
 }
 
-/** Writes `length` bytes of a prefixed message, from its byte `from` on, which may lie within the prefix. */
+/** Writes `length` bytes of a length-prefixed message, starting at offset `from`, which may be inside the prefix. */
 function writePartialMessage(
   bytes: Uint8Array,
   at: number,

@@ -1,24 +1,27 @@
-/** What a peer's SETTINGS say, checked (RFC 9113 §6.5.2). */
+/** Parses and validates a peer's SETTINGS frame (RFC 9113 §6.5.2). */
 import { ConnectionError, protocolError, wrongLength } from "./errors.ts";
 import { DEFAULT_MAX_FRAME, ErrorCode, MAX_FRAME_SIZE, MAX_WINDOW_SIZE, Setting, uint32At } from "./frames.ts";
 
 const SETTING_BYTES = 6;
 
-/** What they say about what we send; null: as before. */
+/** The peer's settings that affect sending. A field is null if the frame does not change it. */
 export interface PeerSettings {
-  /** Octets of the table of header fields: the least that was offered, also if it was more again at once. */
+  /** SETTINGS_HEADER_TABLE_SIZE, in bytes. If the frame has several values, this is the smallest. */
   readonly table: number | null;
-  /** Bytes of DATA on each stream. */
+  /** SETTINGS_INITIAL_WINDOW_SIZE, in bytes. */
   readonly window: number | null;
-  /** Bytes of a frame. */
+  /** SETTINGS_MAX_FRAME_SIZE, in bytes. */
   readonly maxFrame: number | null;
-  /** Streams open at once. */
+  /** SETTINGS_MAX_CONCURRENT_STREAMS. */
   readonly maxStreams: number | null;
-  /** Whether streams may be begun by the server. */
+  /** SETTINGS_ENABLE_PUSH: whether the server may open streams. */
   readonly push: boolean | null;
 }
 
-/** Of a setting that stands there many times the last one counts. @throws ConnectionError for a value that may not be */
+/**
+ * Parses a SETTINGS payload. If a setting is repeated, the last value wins, except for the header table size.
+ * @throws ConnectionError if the length or a value is invalid
+ */
 export function readSettings(bytes: Uint8Array, from: number, to: number): PeerSettings {
   let table: number | null = null;
   let window: number | null = null;
@@ -57,7 +60,7 @@ export function readSettings(bytes: Uint8Array, from: number, to: number): PeerS
         maxFrame = value;
         break;
       default:
-        // Our header blocks are short; unknown settings say nothing.
+        // Ignore unknown settings, and SETTINGS_MAX_HEADER_LIST_SIZE because our header blocks are small.
         break;
     }
   }

@@ -1,19 +1,19 @@
 /**
- * Memory that frames are written into on their way out. All connections share one: what the system took at once is
- * given back, so that a server whose clients read needs no more than one slab, however many they are.
+ * The buffer into which outgoing frames are written. All connections share it. Bytes that the socket accepts
+ * immediately are released for reuse, so one slab serves any number of clients as long as they keep reading.
  *
- *     bytes   [ taken, and perhaps still on its way | being written | free ]
- *                                                    ^ #start        ^ at
+ *     bytes   [ taken, possibly still in flight | being written | free ]
+ *                                                ^ #start        ^ at
  */
 
-/** Bytes of one slab: the largest piece that is written at once. */
+/** Size of a slab, which is also the maximum size of one write. */
 const SLAB_BYTES = 128 * 1024;
-/** What there is at least to write into, once `begin` was called. */
+/** Minimum free space after a call to `begin`. */
 export const MIN_FREE_BYTES: number = 32 * 1024;
 
 export class Slab {
   bytes: Uint8Array<ArrayBuffer> = new Uint8Array(SLAB_BYTES);
-  /** Where the next byte goes. */
+  /** Offset at which the next byte is written. */
   at = 0;
   #start = 0;
 
@@ -29,14 +29,17 @@ export class Slab {
     return this.bytes.length - this.at;
   }
 
-  /** What was written since `begin`. It is the caller's until it is given back. */
+  /** Returns the bytes written since `begin`. The caller owns them until it calls `release`. */
   take(): Uint8Array {
     const piece = this.bytes.subarray(this.#start, this.at);
     this.#start = this.at;
     return piece;
   }
 
-  /** Nobody needs the piece any more. Only the one taken last comes back; others go with their slab. */
+  /**
+   * Releases bytes returned by `take`. Only the most recently taken bytes are reused; others are garbage-collected with
+   * their slab.
+   */
   release(piece: Uint8Array): void {
     if (piece.buffer !== this.bytes.buffer || piece.byteOffset + piece.length !== this.at) return;
     this.at = piece.byteOffset;

@@ -1,63 +1,68 @@
 /**
- * One request and its answer on a connection (RFC 9113 §5), as the connection keeps it.
+ * The server's state for one HTTP/2 stream, which carries a request and its response (RFC 9113 §5).
  *
- *     open ──▶ half-closed (remote): `remoteEnded` ──▶ closed: the answer's last frame is out
+ *     open ──▶ half-closed (remote): `remoteEnded` ──▶ closed: the response's last frame was sent
  *       └───────────────── a reset, from either side ─────────▲
  *
- * Its plain fields are the connection's and the sender's, who work on them for every frame; who serves the stream uses
- * the methods.
+ * The connection and the sender update the public fields directly for every frame. The stream's consumer uses the
+ * methods.
  */
 import type { Flow } from "../fair-queue.ts";
 import type { OutgoingMessage } from "../split-message.ts";
 import { DEFAULT_WINDOW, type ErrorCode } from "./frames.ts";
 import { Outgoing } from "./outgoing.ts";
 
-/** Who serves a stream. */
+/** Handles the events of a stream. */
 export interface StreamConsumer {
-  /** Once, before all else. */
+  /** Called once, before any other method. */
   opened(): void;
-  /** Bytes of the request's body: those of `bytes` from `from` up to `to`. They may be kept. */
+  /** Delivers request body bytes, from offset `from` up to `to`. The consumer may retain them. */
   received(bytes: Uint8Array, from: number, to: number): void;
-  /** The request is whole. */
+  /** Called when the request is complete. */
   ended(): void;
-  /** There is room for messages again, after there was none. */
+  /** Called when a stream that was full can accept messages again. */
   drained(): void;
-  /** The stream is over: answered to its end, reset, or its connection is gone. Once, and nothing after it. */
+  /** Called once, as the last event, when the response is complete, the stream is reset or the connection is lost. */
   closed(): void;
 }
 
-/** What a stream asks of its connection. */
+/** The operations that a stream needs from its connection. */
 export interface StreamHost {
-  /** Where work for the connection's streams waits for its turn. */
+  /** The connection's flow in the fair queue, where work for its streams waits to be scheduled. */
   readonly flow: Flow;
-  /** There is something to send; so many more bytes wait. */
+  /** Schedules the stream for sending, and adds `bytes`, which may be negative, to the connection's queued bytes. */
   queued(stream: Stream, bytes: number): void;
-  /** Whether so many more bytes may wait for the client. */
+  /** Returns true if `bytes` more response bytes may be queued for the client. */
   hasCapacity(bytes: number): boolean;
-  /** So many more bytes of requests are kept. False: that is too much. */
+  /** Adds `bytes`, which may be negative, to the buffered request bytes. Returns false if a limit is exceeded. */
   addBufferedBytes(bytes: number): boolean;
   reset(stream: Stream, code: ErrorCode): void;
-  /** Lets the client send so many more bytes. */
+  /** Increases the stream's receive window by `bytes` and sends a WINDOW_UPDATE. */
   grant(stream: Stream, bytes: number): void;
 }
 
-/** How an answer ends. */
+/** The encoded header blocks that end a response. */
 export interface Trailers {
-  /** The header block behind the messages. Null: an empty DATA frame ends the stream. */
+  /** The header block sent after the messages. If null, an empty DATA frame ends the stream. */
   readonly block: Uint8Array | null;
-  /** The only header block of an answer without messages; null if it is to have two all the same. */
+  /**
+   * The single header block of a response without messages (gRPC's Trailers-Only). If null, headers and trailers are
+   * always sent separately.
+   */
   readonly trailersOnly: Uint8Array | null;
 }
 
 export class Stream extends Outgoing<Stream> {
   consumer: StreamConsumer | null = null;
-  /** Bytes of DATA that the client may send. */
+  /** The stream's receive window, in bytes. */
   receiveWindow: number = DEFAULT_WINDOW;
-  /** Bytes of body that "content-length" spoke of and that have not come; -1 if it was not sent. */
+  /** Body bytes that "content-length" declared and that have not arrived yet, or -1 if the header is absent. */
   remainingBodyBytes: number;
-  /** Bytes of the request that are kept until it is answered. */
+  /** Request bytes that are buffered for this stream and count against the connection's limit. */
   bufferedBytes = 0;
-  /** Of an answer that was made in its turn: counted by the flow until the stream is over. */
+  /**
+   * Size of a response that was produced through the fair queue. The flow counts it as unread until the stream closes.
+   */
   responseBytes = 0;
   remoteEnded = false;
   /** The response's header block, if it is not the service's default. */
@@ -76,12 +81,14 @@ export class Stream extends Outgoing<Stream> {
     return this.#host.flow;
   }
 
-  /** Whether a message of so many bytes may be queued: other streams' answers wait for the same client. */
+  /** Returns true if a message of this size may be queued. The limit is shared by all streams of the connection. */
   hasCapacity(bytes: number): boolean {
     return this.#host.hasCapacity(bytes);
   }
 
-  /** Queues the only message of an answer that was made in its turn. */
+  /**
+   * Queues the single message of a response that was produced through the fair queue, and charges its size to the flow.
+   */
   respond(message: OutgoingMessage): void {
     if (this.isClosed || this.trailers !== null) return;
     this.responseBytes = message.length;
@@ -89,27 +96,30 @@ export class Stream extends Outgoing<Stream> {
     this.send(message);
   }
 
-  /** Queues a message of the answer; dropped if that has ended. */
+  /** Queues a response message. The message is dropped if the response has already ended. */
   send(message: OutgoingMessage): void {
     if (this.isClosed || this.trailers !== null) return;
     this.enqueue(message);
     this.#host.queued(this, message.length);
   }
 
-  /** Ends the answer, once its messages are out. */
+  /** Ends the response after its queued messages have been sent. */
   end(trailers: Trailers): void {
     if (this.isClosed || this.trailers !== null) return;
     this.trailers = trailers;
     this.#host.queued(this, 0);
   }
 
-  /** Ends the answer at once, without what waits; a message that is half out leaves nothing but a reset. */
+  /**
+   * Ends the response immediately and drops its queued messages. If a message is partially sent, resets the stream with
+   * `code` instead.
+   */
   abort(trailers: Trailers, code: ErrorCode): void {
     if (this.isClosed) return;
     if (this.sentBytes > 0) return this.#host.reset(this, code);
     const dropped = this.queuedBytes;
     this.dequeueAll();
-    // What is left are headers, which need no window: it does not wait for one any more.
+    // Only header blocks remain, and they are not flow-controlled, so the stream must stop waiting for the window.
     this.queue?.remove(this);
     this.#host.queued(this, -dropped);
     this.trailers = trailers;
@@ -120,7 +130,7 @@ export class Stream extends Outgoing<Stream> {
     if (!this.isClosed) this.#host.reset(this, code);
   }
 
-  /** Lets the client send no more than it was allowed already. */
+  /** Stops replenishing the receive window until `resume` is called. The client can still use its remaining window. */
   pause(): void {
     this.#isPaused = true;
   }
@@ -130,19 +140,21 @@ export class Stream extends Outgoing<Stream> {
     this.replenish();
   }
 
-  /** After bytes have come: allows as many again, now and then. */
+  /** Restores the receive window to its default size once at least half of it has been used. */
   replenish(): void {
     if (this.#isPaused || this.remoteEnded || this.isClosed || this.receiveWindow > DEFAULT_WINDOW / 2) return;
     this.#host.grant(this, DEFAULT_WINDOW - this.receiveWindow);
   }
 
-  /** This many bytes will come: allows them at once, instead of piece by piece. */
+  /** Grows the receive window to `bytes` in one WINDOW_UPDATE, when that much data is known to follow. */
   expect(bytes: number): void {
     const missing = bytes - this.receiveWindow;
     if (missing > 0 && !this.#isPaused && !this.remoteEnded) this.#host.grant(this, missing);
   }
 
-  /** So many more bytes of the request are kept, or fewer. False: the client has too much under way. */
+  /**
+   * Adds `bytes`, which may be negative, to the buffered request bytes. Returns false if the client is over its limit.
+   */
   addBufferedBytes(bytes: number): boolean {
     this.bufferedBytes += bytes;
     return this.#host.addBufferedBytes(bytes);

@@ -1,30 +1,29 @@
 /**
- * The streams of one connection: those that are open, and what became of those that closed last.
+ * Tracks the open streams of one connection, and how the most recently closed streams ended.
  *
- * Numbers of streams are odd and only grow, so a stream's number is its place in an array, modulo its length:
+ * Stream IDs are odd and increasing, so half the ID modulo the array length serves as the slot index:
  *
- *     slots  [ 17 | 3? | 5 | 7 | ... | 15 ]       `long`: streams that were in the way of a later one
+ *     slots  [ 17 | 3 | 5 | 7 | ... | 15 ]       #overflow: older streams whose slot a newer stream took
  *
- * A Map of all would be made anew every few requests, and while it lives on as garbage it would drag along every stream
- * that was open then (measured: a third of the time of a busy door was spent on collecting these).
+ * A Map of all streams would reallocate its table every few requests, and each discarded table would keep the streams
+ * that it held alive until it was collected. In measurements, collecting them took a third of a busy server's time.
  */
-/** What is kept here. */
 interface HasId {
   readonly id: number;
 }
 
-/** Places at the beginning; there are always at least twice as many as open streams. */
+/** Initial number of slots. There are always at least twice as many slots as open streams. */
 const MIN_SLOTS = 16;
-/** Closed streams that are remembered: the peer's frames for them may still be on their way. */
+/** Number of closed streams to remember, because the peer's frames for them may still be in flight. */
 const MAX_RECENTLY_CLOSED = 64;
 
 export class Streams<S extends HasId> {
-  /** The highest number that was used; all below it that are not open are closed. */
+  /** The highest stream ID used so far. Every lower ID that is not open is closed. */
   lastId = 0;
   #size = 0;
   #slots: (S | null)[] = emptySlots(MIN_SLOTS);
   readonly #overflow = new Map<number, S>();
-  /** Numbers of streams that closed, in a ring; negative for those that we have reset. */
+  /** Ring buffer of recently closed stream IDs. An ID is negated if this endpoint reset the stream. */
   readonly #closed: Int32Array<ArrayBuffer> = new Int32Array(MAX_RECENTLY_CLOSED);
   #next = 0;
 
@@ -53,12 +52,15 @@ export class Streams<S extends HasId> {
     this.#size -= 1;
   }
 
-  /** We have told the peer that we are done with it, so what comes for it was sent before it knew. */
+  /**
+   * Returns true if this endpoint recently reset the stream. Frames that still arrive for it were sent before the peer
+   * saw the reset.
+   */
   wasResetByUs(id: number): boolean {
     return this.#closed.includes(-id);
   }
 
-  /** False also for one that closed long ago. */
+  /** Returns true if the stream closed recently, other than through a reset by this endpoint. */
   hasClosed(id: number): boolean {
     return this.#closed.includes(id);
   }
@@ -71,7 +73,7 @@ export class Streams<S extends HasId> {
     return (id >>> 1) & (this.#slots.length - 1);
   }
 
-  /** The place is the newer stream's: it is likely to be gone soon. */
+  /** Stores a stream. On a collision, the newer stream takes the slot, because it is likely to close soon. */
   #put(stream: S): void {
     const slot = this.#slotOf(stream.id);
     const displaced = this.#slots[slot] ?? null;

@@ -1,19 +1,19 @@
 import type { RateLimit } from "./limits.ts";
 
-/** What may be spent in a burst, and comes back with time. */
+/** A token bucket: allows a burst of events, and refills at a constant rate. */
 export class TokenBucket {
   readonly #limits: RateLimit;
   #tokens: number;
   #updatedAt: number;
 
-  /** @param now milliseconds */
+  /** @param now the current time in milliseconds */
   constructor(limits: RateLimit, now: number) {
     this.#limits = limits;
     this.#tokens = limits.burst;
     this.#updatedAt = now;
   }
 
-  /** Spends one. False: there was none left. */
+  /** Takes one token. Returns false if none was available. */
   spend(now: number): boolean {
     const { burst, perSecond } = this.#limits;
     this.#tokens = Math.min(burst, this.#tokens + ((now - this.#updatedAt) / 1_000) * perSecond) - 1;

@@ -1,4 +1,4 @@
-/** A clock that stands still until a test moves it. */
+/** A fake clock that advances only when a test advances it. */
 import type { Clock, Scheduled } from "../../../environment.ts";
 
 interface Timer {
@@ -33,12 +33,12 @@ export class ManualClock implements Clock {
     this.soon(run);
   }
 
-  /** Timers that were neither run nor cancelled. */
+  /** Number of timers that have neither fired nor been cancelled. */
   get pending(): number {
     return this.#timers.size;
   }
 
-  /** Ends turns of the event loop until nothing waits for the end of one. */
+  /** Runs the callbacks scheduled with `soon`, including those that they schedule, until none remain. */
   runImmediates(): void {
     while (this.#soon.length > 0) {
       const soon = this.#soon;
@@ -47,7 +47,10 @@ export class ManualClock implements Clock {
     }
   }
 
-  /** The process stands still for so long: what is due runs late, then what came meanwhile is read, then the turn ends. */
+  /**
+   * Simulates an event-loop stall of `ms`: runs the overdue timers, then `read` (the IO that arrived meanwhile), then
+   * the `soon` callbacks.
+   */
   stall(ms: number, read: () => void): void {
     this.#now += ms;
     for (const timer of [...this.#timers].filter(({ at }) => at <= this.#now).sort((a, b) => a.at - b.at)) {
@@ -57,7 +60,7 @@ export class ManualClock implements Clock {
     this.runImmediates();
   }
 
-  /** Lets time pass, and runs what falls due, each at its moment. */
+  /** Advances the clock by `ms`, and runs each due timer at its scheduled time. */
   advance(ms: number): void {
     const end = this.#now + ms;
     this.runImmediates();

@@ -1,13 +1,13 @@
-/** A byte stream in memory: what is written at one end comes out at the other at the end of the turn, in pieces. */
+/** An in-memory connection. Written bytes arrive at the other end in chunks, one per event-loop iteration. */
 import type { Clock, Connection } from "../../../environment.ts";
 
 export interface PipeOptions {
   readonly clock: Clock;
-  /** Bytes of the next piece, at least 1. */
+  /** Returns the size of the next chunk, which must be at least 1. */
   readonly nextChunkSize: () => number;
 }
 
-/** Both ends. */
+/** Creates a pipe and returns its two ends. */
 export function pipe(options: PipeOptions): readonly [PipeEnd, PipeEnd] {
   const ends = [new PipeEnd(options), new PipeEnd(options)] as const;
   ends[0].other = ends[1];
@@ -65,7 +65,7 @@ export class PipeEnd implements Connection {
     this.#options.clock.soon(() => other?.destroy());
   }
 
-  /** One piece a turn. */
+  /** Delivers one chunk per event-loop iteration until the queue is empty. */
   #scheduleDelivery(): void {
     if (this.#isDeliveryScheduled) return;
     this.#isDeliveryScheduled = true;

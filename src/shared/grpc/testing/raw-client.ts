@@ -1,6 +1,7 @@
 /**
- * A client driven by hand, frame by frame: it can break every rule. It takes apart what the server sends, and holds the
- * server to the rules itself: windows, frame sizes, the order of headers, data and trailers.
+ * An HTTP/2 test client that sends individual frames, so that tests can violate the protocol. It parses the server's
+ * frames, and asserts that they respect the flow-control windows, the maximum frame size, and the order of headers,
+ * data and trailers.
  */
 import assert from "node:assert/strict";
 import { HpackDecoder } from "../hpack/decoder.ts";
@@ -35,15 +36,15 @@ export interface ReceivedFrame {
   readonly payload: Uint8Array;
 }
 
-/** What came on a stream. */
+/** The response received so far on one stream. */
 export class RawResponse {
   readonly headers: Map<string, string>[] = [];
   body: Uint8Array = new Uint8Array(0);
   isEnded = false;
-  /** The code it was reset with. */
+  /** The error code of the server's RST_STREAM, or null if the stream was not reset. */
   reset: number | null = null;
 
-  /** The whole messages in the body. */
+  /** The complete gRPC messages in the body. */
   get messages(): Uint8Array[] {
     const messages: Uint8Array[] = [];
     for (let at = 0; this.body.length - at >= 5; ) {
@@ -59,7 +60,7 @@ export class RawResponse {
     return this.messages.map((message) => new TextDecoder().decode(message));
   }
 
-  /** Of the last headers: null until they came. */
+  /** The `grpc-status` of the last header block, or null if it has not arrived. */
   get status(): number | null {
     const status = this.headers.at(-1)?.get("grpc-status");
     return status === undefined ? null : Number(status);
@@ -74,11 +75,11 @@ export interface HeaderOptions {
   readonly endStream?: boolean;
   readonly padding?: number;
   readonly priority?: boolean;
-  /** The block is cut into so many frames. */
+  /** Number of frames into which the header block is split. */
   readonly pieces?: number;
 }
 
-/** A gRPC message as it stands in a body. */
+/** Prepends the 5-byte gRPC prefix (compression flag and length) to a message. */
 export function prefixed(message: Uint8Array | string, flag = 0): Uint8Array {
   const bytes = typeof message === "string" ? new TextEncoder().encode(message) : message;
   const body = new Uint8Array(5 + bytes.length);
@@ -110,7 +111,9 @@ function concat(pieces: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** Makes the bytes that a client sends. Header blocks depend on those before, so they must be sent in order. */
+/**
+ * Encodes a client's frames. HPACK is stateful, so header blocks must be sent in the order in which they were encoded.
+ */
 export class Script {
   readonly #encoder = new CompressingEncoder();
 
@@ -151,7 +154,7 @@ export class Script {
     return frame(FrameType.data, flags, stream, concat([Uint8Array.of(padding), body, new Uint8Array(padding)]));
   }
 
-  /** A call with one message. */
+  /** Encodes the HEADERS and DATA frames of a call with one request message. */
   call(stream: number, path: string, message: Uint8Array | string, extraFields: Pairs = []): Uint8Array {
     return concat([this.headers(stream, requestFields(path, extraFields)), this.data(stream, prefixed(message), true)]);
   }
@@ -164,19 +167,19 @@ export class Script {
 export class RawClient {
   readonly wire: TestWire;
   readonly script: Script = new Script();
-  /** Everything that came, in order. */
+  /** All received frames, in order. */
   readonly frames: ReceivedFrame[] = [];
   readonly responses: Map<number, RawResponse> = new Map();
   /** The server's GOAWAYs. */
   readonly goAways: { readonly lastStream: number; readonly code: number; readonly text: string }[] = [];
   readonly #decoder = new HpackDecoder(4096, 1 << 20);
   #unread: Uint8Array = new Uint8Array(0);
-  /** What we have allowed the server to send. */
+  /** The server's remaining send windows, by stream ID. ID 0 is the connection window. */
   readonly #windows = new Map<number, number>([[0, DEFAULT_WINDOW]]);
   #streamWindow = DEFAULT_WINDOW;
   #maxFrame = DEFAULT_MAX_FRAME;
 
-  /** Connects, and greets unless told not to. */
+  /** Connects and sends the connection preface. If `settings` is null, sends nothing. */
   constructor(server: GrpcServer, settings: readonly (readonly [number, number])[] | null = []) {
     this.wire = new TestWire((bytes) => this.#parseFrames(bytes));
     server.accept(this.wire);
@@ -189,13 +192,13 @@ export class RawClient {
     this.wire.receive(concat(pieces));
   }
 
-  /** Changes a setting of the connection under way. */
+  /** Sends a SETTINGS frame that changes one setting. */
   set(id: number, value: number): void {
     this.#applySetting(id, value);
     this.send(settingsFrame([[id, value]]));
   }
 
-  /** Lets the server send more; on stream 0 on all of them. */
+  /** Sends a WINDOW_UPDATE. Stream 0 updates the connection window. */
   allow(stream: number, increment: number): void {
     this.#windows.set(stream, this.#windowOf(stream) + increment);
     this.send(windowUpdateFrame(stream, increment));
@@ -207,7 +210,7 @@ export class RawClient {
     return response;
   }
 
-  /** The increments that the server has granted to a stream. */
+  /** Returns the sum of the server's WINDOW_UPDATE increments for a stream. */
   granted(stream: number): number {
     return this.frames
       .filter((received) => received.type === FrameType.windowUpdate && received.stream === stream)

@@ -1,4 +1,4 @@
-/** A door with methods that a test can hold in its hands, on a clock that it moves. */
+/** A gRPC server for tests, with a manual clock and methods whose calls the test controls. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { BidiCall, Call, Method, Respond, StreamCall } from "../call.ts";
 import type { Limits } from "../http2/limits.ts";
@@ -18,13 +18,13 @@ const bytesOf = (string: string): Uint8Array => new TextEncoder().encode(string)
 export class TestServer {
   readonly clock: ManualClock = new ManualClock();
   readonly grpcServer: GrpcServer;
-  /** Calls of `/t.T/Hold`, `/t.T/Stream` and `/t.T/Bidi`, in the order in which they came. */
+  /** Calls of `/t.T/Hold`, `/t.T/Stream` and `/t.T/Bidi`, in arrival order. */
   readonly held: HeldCall[] = [];
   readonly streams: { readonly request: string; readonly call: StreamCall }[] = [];
   readonly bidis: { readonly call: BidiCall; readonly messages: string[]; isEnded: boolean }[] = [];
-  /** Calls that were told that they are over. */
+  /** Number of `onCancel` callbacks that have run. */
   cancellations = 0;
-  /** Turns that calls of `/t.T/LargeSize` had. */
+  /** Number of `/t.T/LargeSize` calls that the fair queue has run. */
   fairQueueRuns = 0;
 
   constructor(
@@ -56,13 +56,13 @@ export class TestServer {
           throw new Error("thrown");
         },
       },
-      // As many bytes as the request says.
+      // Responds with the number of bytes given in the request.
       {
         kind: "unary",
         path: "/t.T/Size",
         handle: (request, _call, respond) => respond(null, new Uint8Array(Number(text(request))).fill(7)),
       },
-      // The same, in its turn.
+      // Like `/t.T/Size`, but responds through the fair queue.
       {
         kind: "unary",
         path: "/t.T/LargeSize",

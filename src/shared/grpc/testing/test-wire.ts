@@ -1,14 +1,14 @@
-/** The server's end of a connection whose other end is a test. */
+/** The server's end of an in-memory connection. The test acts as the client. */
 import type { Connection } from "../../../environment.ts";
 
 export class TestWire implements Connection {
   readonly remote = "client:1";
-  /** The system takes no more: what is written stays queued. */
+  /** Simulates a full socket buffer: while true, written bytes stay queued. */
   isStalled = false;
   isClosed = false;
-  /** How often something was written. */
+  /** Number of calls to `write`. */
   writes = 0;
-  /** What the test's end is given. */
+  /** Passes written bytes to the test's end. */
   readonly #deliver: (bytes: Uint8Array) => void;
   #queue: Uint8Array[] = [];
   #onData: (chunk: Uint8Array) => void = () => undefined;
@@ -26,17 +26,17 @@ export class TestWire implements Connection {
       for (const piece of pieces) this.#deliver(piece.slice());
       return 0;
     }
-    // As a socket does: what was not taken is kept where it stands, and must not change.
+    // Like a socket, queue the bytes without copying them. The writer must not modify them.
     this.#queue.push(...pieces);
     return this.#queue.reduce((sum, { length }) => sum + length, 0);
   }
 
-  /** The client's bytes arrive. */
+  /** Delivers bytes from the client to the server. */
   receive(chunk: Uint8Array): void {
     if (!this.isClosed) this.#onData(chunk);
   }
 
-  /** The system takes what is queued. */
+  /** Ends a stall: delivers the queued bytes and calls the drain handler. */
   release(): void {
     this.isStalled = false;
     for (const piece of this.#queue.splice(0)) this.#deliver(piece.slice());

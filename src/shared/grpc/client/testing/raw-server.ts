@@ -1,6 +1,7 @@
 /**
- * A server driven by hand, frame by frame: it can break every rule. It takes apart what the client sends, and holds the
- * client to the rules itself: the preface, the order of streams, windows, frame sizes, nothing behind the end.
+ * A test server that is scripted frame by frame, and so can violate any protocol rule. It parses the client's output
+ * and asserts that the client follows the rules for the preface, stream ID order, flow control, frame sizes and closed
+ * streams.
  */
 import assert from "node:assert/strict";
 import { HpackDecoder } from "../../hpack/decoder.ts";
@@ -36,14 +37,16 @@ function trailers(status: number, message = ""): Pairs {
 export class RawServer {
   readonly wire: TestWire;
   readonly script: Script = new Script();
-  /** Everything that came, in order. */
+  /** All frames received from the client, in order. */
   readonly frames: ReceivedFrame[] = [];
-  /** What came on each stream: a request has the parts of an answer, and no trailers. */
+  /**
+   * The request on each stream. It reuses the response type, because a request has the same parts except for trailers.
+   */
   readonly requests: Map<number, RawResponse> = new Map();
   readonly #decoder = new HpackDecoder(4096, 1 << 20);
   #unread = "";
   #lastId = 0;
-  /** What we have allowed the client to send. */
+  /** The client's remaining send windows by stream ID. Key 0 is the connection window. */
   readonly #windows = new Map<number, number>([[0, DEFAULT_WINDOW]]);
   #streamWindow = DEFAULT_WINDOW;
   #maxFrame = DEFAULT_MAX_FRAME;
@@ -73,7 +76,7 @@ export class RawServer {
     this.send(settingsFrame(settings));
   }
 
-  /** Lets the client send more; on stream 0 on all of them. */
+  /** Increases the client's send window for a stream, or for the connection if `stream` is 0. */
   sendWindowUpdate(stream: number, increment: number): void {
     this.#windows.set(stream, this.#windowOf(stream) + increment);
     this.send(windowUpdateFrame(stream, increment));
@@ -91,14 +94,14 @@ export class RawServer {
     this.send(this.script.headers(stream, trailers(status, message), { endStream: true }));
   }
 
-  /** The whole answer to a unary call. */
+  /** Sends a complete, successful unary response. */
   respond(stream: number, message: Uint8Array | string): void {
     this.head(stream);
     this.message(stream, message);
     this.trailers(stream);
   }
 
-  /** An answer with trailers only. */
+  /** Sends a trailers-only response. */
   sendTrailersOnly(stream: number, status: number, message = ""): void {
     this.send(this.script.headers(stream, [...HEAD, ...trailers(status, message)], { endStream: true }));
   }
@@ -107,14 +110,14 @@ export class RawServer {
     this.send(goAwayFrame(lastStream, code as Parameters<typeof goAwayFrame>[1], text));
   }
 
-  /** What came on a stream. */
+  /** Returns the request received on a stream. */
   request(stream: number): RawResponse {
     const request = this.requests.get(stream);
     assert.ok(request !== undefined, `stream ${stream} was not opened`);
     return request;
   }
 
-  /** Numbers of the streams that were begun. */
+  /** The IDs of the streams that the client has opened. */
   get streamIds(): number[] {
     return [...this.requests.keys()];
   }
@@ -125,14 +128,14 @@ export class RawServer {
     ).length;
   }
 
-  /** The increments that the client has granted to a stream. */
+  /** Returns the sum of the client's WINDOW_UPDATE increments for a stream. */
   granted(stream: number): number {
     return this.frames
       .filter((received) => received.type === FrameType.windowUpdate && received.stream === stream)
       .reduce((sum, { payload }) => sum + uint31At(payload, 0), 0);
   }
 
-  /** The client's last words. */
+  /** The GOAWAY received from the client, or null if there was none. */
   get receivedGoAway(): { readonly code: number; readonly text: string } | null {
     const payload = this.frames.find(({ type }) => type === FrameType.goAway)?.payload;
     if (payload === undefined) return null;

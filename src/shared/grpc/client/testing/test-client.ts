@@ -1,4 +1,4 @@
-/** A client on a clock that a test moves, with a server that the test plays, and calls that note what they are told. */
+/** A test fixture: a gRPC client with a manual clock and a scripted server, whose calls record their events. */
 import assert from "node:assert/strict";
 import { FlushScheduler } from "../../http2/flush-scheduler.ts";
 import { Slab } from "../../http2/slab.ts";
@@ -10,7 +10,7 @@ import { RawServer } from "./raw-server.ts";
 
 const TIMEOUT_MS = 5_000;
 
-/** What a call was told: messages, then how it ended. */
+/** Records the messages and the outcome of a call. */
 export class CallRecorder implements CallEvents {
   readonly messages: string[] = [];
   status: number | null = null;
@@ -40,7 +40,7 @@ export class CallRecorder implements CallEvents {
     return this.status !== null || this.fault !== null;
   }
 
-  /** `lost, not arrived`. */
+  /** A summary for assertions, such as "status 0" or "lost, not arrived". */
   get outcome(): string {
     const { fault, status } = this;
     if (fault !== null) return `${fault.reason}, ${fault.mayHaveArrived ? "may have arrived" : "not arrived"}`;
@@ -58,13 +58,13 @@ export class TestClient {
   readonly server: RawServer = new RawServer();
   readonly client: GrpcClient;
   readyCount = 0;
-  /** Why it takes no more calls, as it was told. */
+  /** The reasons passed to the client's `onShutdown` callback. */
   readonly shutdownReasons: Error[] = [];
   readonly busy: boolean[] = [];
-  /** Called when it is told so. */
+  /** Called from the client's `onShutdown` callback. */
   onShutdown: () => void = () => undefined;
 
-  /** @param settings the server greets with these; null: it does not greet */
+  /** @param settings the server's initial settings, or null to send no server preface */
   constructor(
     settings: readonly (readonly [id: number, value: number])[] | null = [],
     options: Partial<GrpcClientOptions> = {},
@@ -90,13 +90,13 @@ export class TestClient {
     this.clock.runImmediates();
   }
 
-  /** A unary call, which has not left yet. */
+  /** Starts a unary call without flushing it. */
   begin(request: string, timeoutMs: number = TIMEOUT_MS, metadata: Readonly<Record<string, string>> = {}): TestCall {
     const recorder = new CallRecorder();
     return { recorder, call: this.client.call("/t.T/Unary", bytesOf(request), timeoutMs, metadata, recorder) };
   }
 
-  /** A unary call that has left, as far as it may. */
+  /** Starts a unary call and sends as much of it as flow control allows. */
   call(request: string, timeoutMs?: number, metadata?: Readonly<Record<string, string>>): TestCall {
     const testCall = this.begin(request, timeoutMs, metadata);
     this.clock.runImmediates();

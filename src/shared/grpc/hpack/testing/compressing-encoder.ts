@@ -1,11 +1,13 @@
-/** An encoder that uses all of HPACK, as a client's may: each way to write a field is the test's choice. */
+/**
+ * A test encoder that supports all of HPACK, as a real client's may. The test chooses the representation of each field.
+ */
 import { DynamicTable } from "../dynamic-table.ts";
 import { writeInteger } from "../encoder.ts";
 import { Field } from "../field.ts";
 import { huffmanCodes } from "../huffman.ts";
 import { FIRST_DYNAMIC_INDEX, STATIC_TABLE } from "../static-table.ts";
 
-/** How a field that stands in no table is written (RFC 7541 §6.2). */
+/** The literal representation for a field that is in neither table (RFC 7541 §6.2). */
 export type Literal = "incremental" | "plain" | "never";
 
 const PREFIX: Readonly<Record<Literal, readonly [first: number, bits: number]>> = {
@@ -23,7 +25,7 @@ export class CompressingEncoder {
     this.#table = new DynamicTable(capacity);
   }
 
-  /** The bytes that change the size of the table; they belong in front of a block. */
+  /** Returns a dynamic table size update, which must be placed at the start of a block. */
   resize(size: number): number[] {
     const bytes: number[] = [];
     writeInteger(bytes, 0x20, 5, size);
@@ -31,7 +33,7 @@ export class CompressingEncoder {
     return bytes;
   }
 
-  /** One field, by index if it stands in a table. */
+  /** Encodes one field, as an index if a table contains it. */
   field(name: string, value: string, literal: Literal = "incremental", huffman = true): number[] {
     const bytes: number[] = [];
     const exactIndex = this.#find((field) => field.name === name && field.value === value);
