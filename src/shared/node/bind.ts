@@ -6,7 +6,9 @@ import type { Address } from "../../environment.ts";
 
 const MAX_PATH_BYTES = process.platform === "linux" ? 107 : 103;
 
-/** IPv6 is unavailable, or another listener has the port on an IPv6 address. */
+/**
+ * Error codes of a failed dual-stack bind: IPv6 is unavailable, or another listener has the port on an IPv6 address.
+ */
 const NO_DUAL_STACK: ReadonlySet<unknown> = new Set(["EAFNOSUPPORT", "EPROTONOSUPPORT", "EADDRNOTAVAIL", "EADDRINUSE"]);
 
 /**
@@ -28,7 +30,7 @@ export async function bind(
       return listen({ host: "0.0.0.0", port, reusePort });
     });
   } else await listen({ host, port, reusePort });
-  // From now on, an error concerns one connection that could not be accepted (too many open files).
+  // Once the server is listening, an error only means that one connection could not be accepted (too many open files).
   server.on("error", () => undefined);
   if (path !== undefined) return { host, port, path };
   const bound = server.address();
@@ -40,7 +42,10 @@ export function remoteIpOf({ remoteAddress }: Socket): string | undefined {
   return remoteAddress?.replace(/^::ffff:(?=\d+\.)/, "");
 }
 
-/** Node would take a numeric path for a port, and some versions truncate a long one. */
+/**
+ * Validates a socket path and makes it safe to pass to Node, which treats a numeric path as a port, and in some
+ * versions truncates a long one.
+ */
 export function checkedSocketPath(path: string): string {
   const bytes = Buffer.byteLength(path);
   if (bytes > MAX_PATH_BYTES) {
@@ -52,7 +57,7 @@ export function checkedSocketPath(path: string): string {
 async function removeStaleSocket(path: string): Promise<void> {
   const found = await lstat(path).catch(() => null);
   if (found === null) return;
-  // An empty file is a placeholder, as mktemp leaves.
+  // An empty file, such as mktemp creates, is only a placeholder and may be replaced.
   if (!found.isSocket() && !(found.isFile() && found.size === 0)) {
     throw new Error("the path exists and is not a socket: remove it, or choose another path");
   }

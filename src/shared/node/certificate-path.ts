@@ -9,18 +9,21 @@ export const SERVER_AUTH = "1.3.6.1.5.5.7.3.1";
 export const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
 const ANY_USAGE = "2.5.29.37.0";
 
-/** Bounds the signature checks that a remote side can cause. */
+/** Limits the number of signature checks that the remote side can cause. */
 const MAX_INTERMEDIATES = 16;
 
 // Object identifiers are in hexadecimal DER.
 const KEY_USAGE = "551d0f";
 const BASIC_CONSTRAINTS = "551d13";
 const NAME_CONSTRAINTS = "551d1e";
-/** With the subject alternative name, the certificate policies and the extended key usage. */
+/**
+ * Extensions that may be marked critical. The last three are the subject alternative name, the certificate policies and
+ * the extended key usage.
+ */
 const MAY_BE_CRITICAL: ReadonlySet<string> = new Set([KEY_USAGE, BASIC_CONSTRAINTS, "551d11", "551d20", "551d25"]);
 /** RSA with MD5 or SHA-1, and ECDSA with SHA-1. */
 const WEAK_SIGNATURES: ReadonlySet<string> = new Set(["2a864886f70d010104", "2a864886f70d010105", "2a8648ce3d0401"]);
-/** Go's minimum. */
+/** The minimum RSA key size that Go accepts. */
 const MIN_RSA_BITS = 1_024;
 const EXTENSIONS_TAG = 0xa3;
 
@@ -123,7 +126,7 @@ function fieldsOf({ raw }: X509Certificate): { algorithm: string; extensions: Ma
   return { algorithm: algorithm?.content.toString("hex") ?? "", extensions };
 }
 
-/** How many intermediate CAs may be below a CA. */
+/** Returns the maximum number of intermediate CAs allowed below a CA. */
 function pathLimit(basicConstraints: Extension | undefined): number {
   if (basicConstraints === undefined) return Number.POSITIVE_INFINITY;
   const [constraints] = elements(basicConstraints.value);

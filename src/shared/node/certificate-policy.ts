@@ -9,9 +9,9 @@ import type { RevocationList } from "./revocation-list.ts";
 
 export interface CertificatePolicy {
   readonly revoked: RevocationList | null;
-  /** Empty allows any. */
+  /** Allowed common names. An empty list allows any. */
   readonly commonNames: readonly string[];
-  /** Empty allows any. */
+  /** Allowed host names. An empty list allows any. */
   readonly hostnames: readonly string[];
   /** Whether an incoming connection with this certificate must originate from one of its subject alternative names. */
   readonly checksSource?: (certificate: X509Certificate) => boolean;
@@ -32,7 +32,7 @@ export function presentedBy(socket: TLSSocket): readonly X509Certificate[] {
   return chain;
 }
 
-/** Returns why the connection is rejected, or null. */
+/** Returns the reason why the policy rejects the connection, or null if it is accepted. */
 export async function policyProblem(
   { revoked, commonNames, hostnames, checksSource }: CertificatePolicy,
   socket: TLSSocket,

@@ -111,12 +111,15 @@ function usage({ isCa = false, hosts }: CertificateRequest): x509.Extension[] {
 
 function alternativeName(host: string): x509.GeneralName {
   if (isIP(host) === 0) return new x509.GeneralName({ dNSName: host });
-  // The encoder takes neither zones nor the dotted form of IPv6 addresses.
+  // The encoder accepts neither zone IDs nor the dotted form of IPv6 addresses.
   const iPAddress = isIP(host) === 4 ? host : new URL(`http://[${host.replace(/%.*/, "")}]`).hostname.slice(1, -1);
   return new x509.GeneralName({ iPAddress });
 }
 
-/** Verifiers use these to choose between CAs that have the same name, as during a CA rotation. */
+/**
+ * Returns the key identifier extensions. Verifiers use them to choose between CAs that have the same name, as during a
+ * CA rotation.
+ */
 function keyIdentifiers(key: x509.SubjectPublicKeyInfo, issuer: x509.TBSCertificate | undefined): x509.Extension[] {
   const digest = createHash("sha256").update(Buffer.from(key.subjectPublicKey)).digest();
   const own = extension(

@@ -2,7 +2,7 @@ import { performance } from "node:perf_hooks";
 import type { Clock, Scheduled } from "../../environment.ts";
 import { MAX_TIMER_MS } from "../arguments/times.ts";
 
-/** The machine's clocks. Timers do not keep the process alive, unless they are to be held. */
+/** The system clock. A timer keeps the process alive only if `held` is true. */
 export const nodeClock: Clock = {
   now: () => performance.now(),
   wallClock: () => Date.now(),
@@ -18,7 +18,7 @@ export const nodeClock: Clock = {
   afterEvent: queueMicrotask,
 };
 
-/** One timer after the other. */
+/** Chains timers to wait longer than `MAX_TIMER_MS`. */
 function afterLong(delayMs: number, run: () => void, held: boolean): Scheduled {
   const next = (): void => {
     timer = nodeClock.after(delayMs - MAX_TIMER_MS, run, held);

@@ -94,7 +94,7 @@ describe("direct appends", { skip: lacksDirectIo() }, () => {
     await assert.rejects(log.add(100), { code: "EIO" });
   });
 
-  it("block the thread only if that is allowed, they are small and the disk is fast", async (t) => {
+  it("block the thread only if blocking is allowed, the append is small and the disk is fast", async (t) => {
     let [allowed, now, diskMs] = [false, 0, 0.1];
     const log = await openLog(
       t,

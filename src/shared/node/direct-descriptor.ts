@@ -2,7 +2,7 @@
 import fs from "node:fs";
 import type { DirectDescriptor } from "../direct-io/direct-writer.ts";
 
-/** Holds a full batch of the log. Only the pages that were used take memory. */
+/** Large enough for a full log batch. Only the pages that have been used consume memory. */
 const BUFFER_BYTES = 5 * 1024 * 1024;
 
 export class NodeDirectDescriptor implements DirectDescriptor {

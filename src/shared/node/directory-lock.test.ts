@@ -16,7 +16,7 @@ function directoryFor(context: TestContext, name = ""): string {
   return directory;
 }
 
-/** A process that takes the lock, says "locked" or "busy", and keeps it until its end. */
+/** Spawns a process that tries to take the lock, prints "locked" or "busy", and holds the lock until it exits. */
 async function spawnOwner(context: TestContext, directory: string): Promise<{ child: ChildProcess; output: string }> {
   const module = new URL("./directory-lock.ts", import.meta.url).href;
   const script = `
@@ -33,7 +33,7 @@ async function spawnOwner(context: TestContext, directory: string): Promise<{ ch
   return { child, output: output.toString() };
 }
 
-test("a directory is taken once, and again after release, and leaves nothing behind", async (context) => {
+test("a locked directory cannot be locked again until it is released, and releasing leaves no files", async (context) => {
   const directory = directoryFor(context);
   const first = await lockDirectory(directory);
   await assert.rejects(lockDirectory(directory), (error: Error & { code: string }) => {
@@ -48,7 +48,7 @@ test("a directory is taken once, and again after release, and leaves nothing beh
   assert.deepEqual(fs.readdirSync(directory), []);
 });
 
-test("another process is refused while the owner lives, also when it is stopped; a killed owner frees the directory", async (context) => {
+test("the lock is refused while its owner is running or stopped, and is available after the owner is killed", async (context) => {
   const directory = directoryFor(context);
   const { child, output } = await spawnOwner(context, directory);
   assert.equal(output, "locked");
@@ -64,7 +64,7 @@ test("another process is refused while the owner lives, also when it is stopped;
   await lock.release();
 });
 
-test("a reader leaves the socket of a killed owner", async (context) => {
+test("keepStale preserves the socket of a killed owner", async (context) => {
   const directory = directoryFor(context);
   const { child } = await spawnOwner(context, directory);
   child.kill("SIGKILL");
@@ -74,7 +74,7 @@ test("a reader leaves the socket of a killed owner", async (context) => {
   assert.deepEqual([fs.readdirSync(directory), before.length], [before, 1]);
 });
 
-test("of many that start at the same moment never two get it", async (context) => {
+test("at most one of many concurrent attempts gets the lock", async (context) => {
   const directory = directoryFor(context);
   for (let round = 0; round < 10; round++) {
     const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(directory)));
@@ -86,7 +86,7 @@ test("of many that start at the same moment never two get it", async (context) =
   await lock.release();
 });
 
-test("a path longer than a socket's name may be is locked all the same", async (context) => {
+test("locks a directory whose path exceeds the socket path limit", async (context) => {
   const directory = directoryFor(context, "d".repeat(200));
   const lock = await lockDirectory(directory);
   await assert.rejects(lockDirectory(directory), { code: "EBUSY" });
@@ -94,7 +94,7 @@ test("a path longer than a socket's name may be is locked all the same", async (
   await (await lockDirectory(directory)).release();
 });
 
-test("a directory that does not exist is told as the system tells it", async (context) => {
+test("locking a missing directory fails with the system's error code", async (context) => {
   const directory = join(directoryFor(context), "missing");
   await assert.rejects(lockDirectory(directory), (error: Error & { code: string }) =>
     ["ENOENT", "EACCES"].includes(error.code),
@@ -113,7 +113,7 @@ test("the user's files, directories, links and sockets named lock-* are left alo
   assert.deepEqual(fs.readdirSync(directory), before);
 });
 
-test("the socket has the name that the first release creates and looks for", async (context) => {
+test("the socket name is compatible with the first release's lock", async (context) => {
   const directory = directoryFor(context);
   const lock = await lockDirectory(directory);
   assert.match(fs.readdirSync(directory).join(), /^lock-\d+-[0-9a-f]{12}$/);

@@ -1,18 +1,19 @@
 /**
- * Takes a directory for one process, until that process ends in whatever way.
+ * Locks a directory for one process. The lock is released when the process exits, even if it is killed.
  *
- * Node has no flock, and a file with a process number in it lies after a kill, when numbers are used again, and between
- * containers that each have a process 1. So the lock is a listening Unix socket in the directory: the system closes it
- * with the process, and connecting to it proves that the owner lives (also one that is stopped or busy: the system
- * itself accepts). What is left behind by a dead owner refuses connections and is removed.
+ * Node has no flock. A PID file is unreliable: it survives a kill, PIDs are reused, and every container has its own PID
+ * 1. The lock is therefore a listening Unix socket in the directory. The OS closes it when the process exits, and a
+ * successful connection proves that the owner is alive, even if it is stopped or busy, because the kernel accepts the
+ * connection. A dead owner's socket refuses connections and is removed.
  *
- * Two processes that start at the same moment: each first listens under a name of its own and only then looks for
- * others. Whoever looks second sees the first; both may see each other, then both step back and try again after a wait
- * of random length. Never do both stay.
+ * To handle concurrent starts, each process first listens on a socket with a unique name, and only then checks for
+ * other sockets. The process that checks second always sees the first. If both see each other, both back off and retry
+ * after a random delay. Two processes never hold the lock together.
  *
  * On Windows, Node offers named pipes instead of Unix sockets: see `lockWithPipe`.
  *
- * A directory shared over a network is out of reach: a socket does not say that its owner lives on another machine.
+ * The lock does not work on a network file system, because a socket cannot show that its owner is alive on another
+ * machine.
  */
 import { createHash, randomBytes } from "node:crypto";
 import fs from "node:fs";
@@ -24,17 +25,20 @@ import type { DiskError, LockOptions } from "../../environment.ts";
 import { isError } from "../../errors.ts";
 import { diskError } from "./disk-error.ts";
 
-/** The most bytes in a socket's path: 108 on Linux, 104 on macOS, with the closing zero. */
+/** Maximum length of a socket path. The limit is 108 bytes on Linux and 104 on macOS, including the terminating NUL. */
 const maxSocketPathBytes = 103;
 const prefix = "lock-";
 /** `lock-<pid>-<random>`. All releases use this name, so that they exclude each other. */
 const socketName = /^lock-\d+-[0-9a-f]{12}$/;
 const maxAttempts = 5;
-/** What binding a socket is refused with on a file system that has none; each process there gets the same answer. */
+/**
+ * Error codes of binding a socket on a file system that does not support sockets. Every process gets the same error
+ * there.
+ */
 const socketsUnsupportedCodes = ["EOPNOTSUPP", "ENOTSUP", "EPERM"];
 const maxRetryDelayMs = 50;
 
-/** @throws DiskError with code EBUSY that names the process which has the directory. */
+/** @throws DiskError with code EBUSY, naming the process that holds the lock */
 export async function lockDirectory(
   directory: string,
   { keepStale = false }: LockOptions = {},
@@ -108,7 +112,10 @@ async function tryLockAt(
   }
 }
 
-/** Anything else in the directory belongs to the user, and is neither connected to nor removed. */
+/**
+ * Returns true if the entry is a lock socket. Anything else in the directory belongs to the user, and is neither
+ * connected to nor removed.
+ */
 async function isLockSocket(directory: string, name: string): Promise<boolean> {
   if (!socketName.test(name)) return false;
   try {
@@ -126,7 +133,7 @@ function inUseError(directory: string, owner: string): DiskError {
   );
 }
 
-/** Where the sockets of a directory are, and under which path they can be reached in spite of the limit on length. */
+/** The directory that holds the lock sockets, and a way to address them within the limit on socket path length. */
 export interface SocketLocation {
   readonly directory: string;
   socketPath(name: string): string;
@@ -145,7 +152,10 @@ export async function socketLocationFor(directory: string): Promise<SocketLocati
   return tempSocketLocation(directory);
 }
 
-/** For a directory whose path is too long, or whose file system has no sockets: a place for temporary files. */
+/**
+ * Returns a location under the system's temporary directory, for a directory whose path is too long or whose file
+ * system does not support sockets.
+ */
 async function tempSocketLocation(directory: string): Promise<SocketLocation> {
   const { dev, ino } = await fs.promises.stat(directory, { bigint: true });
   const tempDirectory = join(os.tmpdir(), `quorate-${dev.toString(36)}-${ino.toString(36)}`);
@@ -167,7 +177,7 @@ export async function listenOnPath(
       resolve();
     });
   });
-  // A caller that connects and goes away may make `accept` fail: no reason to end.
+  // `accept` can fail if a client connects and disconnects immediately. That must not crash the process.
   server.on("error", () => undefined);
   return server.unref();
 }
@@ -178,7 +188,10 @@ function stop(server: net.Server): Promise<void> {
   });
 }
 
-/** Whether a process listens behind this socket. Only a refusal, or that nothing is there any more, says no. */
+/**
+ * Returns true if a process listens on the socket. Errors count as listening, unless the connection is refused or the
+ * socket is gone.
+ */
 function isListening(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = net.connect(path);

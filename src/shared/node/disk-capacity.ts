@@ -1,8 +1,11 @@
-/** How much a directory may hold on the disk where it is. */
+/** Measures the disk space available to a directory. */
 import { readdir, stat, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
-/** Bytes that are free for it, and those it has. It need not be there yet. Infinity where the system does not tell. */
+/**
+ * Returns the free bytes of the file system plus the bytes that the directory already uses. The directory need not
+ * exist. Returns Infinity if the free space is unknown.
+ */
 export async function diskCapacity(directory: string): Promise<number> {
   return (await freeBytes(directory)) + (await usedBytes(directory));
 }

@@ -12,7 +12,7 @@ function directoryFor(context: TestContext): string {
   return directory;
 }
 
-test("the three ways to open a file", async (context) => {
+test("opens files in read, create and write mode", async (context) => {
   const path = join(directoryFor(context), "file");
   await assert.rejects(nodeDisk.open(path, "read"), { code: "ENOENT" });
   const created = await nodeDisk.open(path, "create");
@@ -27,7 +27,7 @@ test("the three ways to open a file", async (context) => {
   await reader.close();
 });
 
-test("pieces land one behind the other, in this thread or in the pool, however many they are", async (context) => {
+test("write and writeAndSync store buffers contiguously, for any number and size of buffers", async (context) => {
   const path = join(directoryFor(context), "file");
   const file = await nodeDisk.open(path, "create");
   const cases: { count: number; size: number }[] = [
@@ -53,7 +53,7 @@ test("pieces land one behind the other, in this thread or in the pool, however m
   await file.close();
 });
 
-test("directories: list is sorted, rename replaces, remove takes all that is inside and forgives what is missing", async (context) => {
+test("directories: list is sorted, rename overwrites, and remove is recursive and ignores missing paths", async (context) => {
   const directory = directoryFor(context);
   await nodeDisk.makeDirectory(join(directory, "a", "b"));
   for (const name of ["z", "m"]) await (await nodeDisk.open(join(directory, name), "create")).close();
@@ -66,8 +66,8 @@ test("directories: list is sorted, rename replaces, remove takes all that is ins
   await assert.rejects(nodeDisk.syncDirectory(join(directory, "a")), { code: "ENOENT" });
 });
 
-test("where no file descriptor is free, it waits for one", { skip: process.platform === "win32" }, (context) => {
-  // Opens files until there are no more, and gives them back while the disk is asked for some.
+test("waits for a free file descriptor after EMFILE", { skip: process.platform === "win32" }, (context) => {
+  // The program exhausts the file descriptors, and frees them while disk operations are waiting for one.
   const program = `
     import fs from "node:fs";
     import { nodeDisk } from ${JSON.stringify(new URL("./disk.ts", import.meta.url).href)};
@@ -86,7 +86,7 @@ test("where no file descriptor is free, it waits for one", { skip: process.platf
   assert.equal(stdout, "EMFILE\nwent on\n", stderr);
 });
 
-test("a file that cannot be read is named", async (context) => {
+test("a read error includes the file's path", async (context) => {
   const directory = directoryFor(context);
   const file = await nodeDisk.open(directory, "read");
   await assert.rejects(file.read(new Uint8Array(1), 0), {
@@ -96,14 +96,14 @@ test("a file that cannot be read is named", async (context) => {
   await file.close();
 });
 
-test("a full disk answers ENOSPC to the write itself", { skip: !fs.existsSync("/dev/full") }, async () => {
+test("a write to a full disk fails with ENOSPC", { skip: !fs.existsSync("/dev/full") }, async () => {
   const file = await nodeDisk.open("/dev/full", "write");
   await assert.rejects(file.write([Buffer.alloc(10)], 0), { code: "ENOSPC" });
   await assert.rejects(file.writeAndSync([Buffer.alloc(10)], 0), { code: "ENOSPC" });
   await file.close();
 });
 
-test("a directory that the system denies is an error, not an endless attempt", {
+test("makeDirectory fails under /proc instead of looping forever", {
   skip: process.platform !== "linux",
 }, async () => {
   await assert.rejects(nodeDisk.makeDirectory("/proc/quorate/n1"), /ENOENT|EACCES|EPERM/);

@@ -1,4 +1,6 @@
-/** The machine's disk. Waits happen in the thread pool, except for the appends of `blockingDisk`. */
+/**
+ * The `Disk` implementation for Node. Blocking IO runs in the thread pool, except for the appends of `blockingDisk`.
+ */
 import fs from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
@@ -9,13 +11,13 @@ import { NodeDirectDescriptor } from "./direct-descriptor.ts";
 import { lockDirectory } from "./directory-lock.ts";
 import { diskError } from "./disk-error.ts";
 
-/** Batches up to this size (bytes) are copied into the page cache without leaving this thread. */
+/** Batches up to this size are written to the page cache synchronously, without using the thread pool. */
 const smallBatchBytes = 64 * 1024;
 
-/** The most pieces one system call takes (IOV_MAX of Linux and macOS). */
+/** Maximum number of buffers in one system call (IOV_MAX on Linux and macOS). */
 const maxPiecesPerCall = 1024;
 
-/** How often, and for how long, a file is tried that no descriptor is free for. */
+/** Retry interval and total timeout for opening a file while no file descriptor is free. */
 const descriptorRetryMs = 20;
 const descriptorWaitMs = 60_000;
 
@@ -32,14 +34,14 @@ export const nodeDisk: Disk = {
     return (await withDescriptor(() => fs.promises.readdir(directory))).sort();
   },
   async makeDirectory(directory: string): Promise<void> {
-    // Node's own recursive mkdir never ends where the system denies a directory by saying its parent is missing (/proc).
+    // Node's recursive mkdir loops forever if the OS refuses a directory with ENOENT, as it does under /proc.
     if (await isDirectory(directory)) return;
     const parent = dirname(directory);
     if (parent !== directory && !(await isDirectory(parent))) await nodeDisk.makeDirectory(parent);
     try {
       await fs.promises.mkdir(directory, { mode: 0o700 });
     } catch (error) {
-      // Somebody else was quicker.
+      // Ignore the error if the directory was created concurrently.
       if (!(await isDirectory(directory))) throw error;
     }
   },
@@ -63,8 +65,9 @@ export const nodeDisk: Disk = {
 };
 
 /**
- * While `mayBlock` returns true and the disk is fast, small appends wait in the calling thread, which saves two thread
- * switches. A disk that hangs then stops the thread, so it must run neither application code nor heartbeats.
+ * Returns a disk on which small appends block the calling thread, while `mayBlock` returns true and the disk is fast.
+ * This saves two thread switches. A hung disk then blocks the thread, so the thread must run neither application code
+ * nor heartbeats.
  */
 export function blockingDisk(mayBlock: () => boolean): Disk {
   return { ...nodeDisk, open: (path, mode) => openNodeFile(path, mode, mayBlock) };
@@ -85,8 +88,9 @@ function openFile(path: string, flags: number, mode?: number): Promise<number> {
 }
 
 /**
- * Waits while this process, or the system, has no file descriptor free. A program may open too many connections for a
- * moment: its member is not to end for it. Nothing was done by then, and to the log it is a slow disk.
+ * Retries `open` while the process or the system is out of file descriptors. An application may briefly open too many
+ * connections, and that must not stop its embedded member. The failed call has no effect, so the log only sees a slow
+ * disk.
  */
 async function withDescriptor<T>(open: () => Promise<T>): Promise<T> {
   const giveUpAt = performance.now() + descriptorWaitMs;
@@ -132,7 +136,7 @@ class NodeFile implements DiskFile {
     while (done < into.length) {
       const { bytesRead } = await readFile(this.#descriptor, into, done, into.length - done, offset + done).catch(
         (error: Error & { code?: string }) => {
-          // A call on a descriptor does not say which file it was, and who starts a member has to find the bad one.
+          // Errors from calls on a descriptor do not include the path, which the operator needs to find the bad file.
           throw diskError(error.code ?? "EIO", `${error.message} '${this.path}'`, error);
         },
       );
@@ -203,7 +207,7 @@ class NodeFile implements DiskFile {
   }
 }
 
-/** What is left of the pieces behind their first `taken` bytes: a system call may take less than it was given. */
+/** Returns `pieces` without their first `written` bytes. A system call may write fewer bytes than it was given. */
 function skipBytes(pieces: Uint8Array[], written: number): Uint8Array[] {
   let at = 0;
   while (at < pieces.length) {
@@ -219,8 +223,9 @@ function skipBytes(pieces: Uint8Array[], written: number): Uint8Array[] {
 }
 
 /**
- * A sync that fails for want of room (file systems that allocate late) has lost what was written, like any other
- * failed sync. It must not look like a write that did not fit and may be tried again: so it is told as EIO.
+ * Runs a sync call, and reports ENOSPC and EDQUOT as EIO. On file systems with delayed allocation, a sync that runs out
+ * of space loses the written data like any other failed sync. It must not be mistaken for a write that did not fit and
+ * can be retried.
  */
 function sync(
   descriptor: number,

@@ -45,11 +45,11 @@ export interface EncryptionOptions {
   readonly logger: Logger;
   /** The kind of endpoint, for log lines. */
   readonly side: "client" | "peer";
-  /** Protocols offered to who connects (ALPN), the best first. */
+  /** ALPN protocols offered to incoming connections, in order of preference. */
   readonly protocols?: readonly string[];
-  /** How often files are looked at for changes; 10 s unless given. */
+  /** Interval at which the files are polled for changes. Default: 10 s. */
   readonly pollIntervalMs?: number;
-  /** Who connects must have proved who it is by then; 10 s unless given. */
+  /** Timeout for the TLS handshake of an incoming connection. Default: 10 s. */
   readonly handshakeMs?: number;
   /** TLS versions and cipher suites. */
   readonly context?: SecureContextOptions;
@@ -58,7 +58,7 @@ export interface EncryptionOptions {
   /** Accepts any certificate on outgoing connections. */
   readonly skipsVerification?: boolean;
   readonly policy?: CertificatePolicy | undefined;
-  /** Both sides are members, and tell each other when the policy rejects a certificate. */
+  /** Set if both sides are members, which notify each other when the policy rejects a certificate. */
   readonly exchangesRejections?: boolean;
 }
 
@@ -99,7 +99,10 @@ export class Encryption implements Disposable {
     for (const path of pathsOf(files)) watchFile(path, { persistent: false, interval }, this.#reload);
   }
 
-  /** Connections are given to `accept` when the other end has proved who it is, where that is asked for. */
+  /**
+   * Creates a TLS server. It calls `accept` after the handshake, once the client certificate, if one is required, has
+   * been verified.
+   */
   createServer(options: ServerOpts, accept: (socket: Socket) => void): Server {
     const { logger, side, protocols, clientCertAuth = false, handshakeMs = HANDSHAKE_MS } = this.#options;
     const requestCert = clientCertAuth || this.#files.trustedCaFile !== undefined;
@@ -186,7 +189,7 @@ export class Encryption implements Disposable {
     });
   }
 
-  /** Looks at the files no more. Connections, and servers, are their owners' to close. */
+  /** Stops watching the certificate files. The owners of connections and servers must close them. */
   [Symbol.dispose](): void {
     for (const path of pathsOf(this.#files)) unwatchFile(path, this.#reload);
   }
@@ -201,14 +204,14 @@ export class Encryption implements Disposable {
       }
       logger.info({}, `reloaded the certificates for ${side}s`);
     } catch (error) {
-      // One of them may be new, and the other not yet.
+      // During a rotation, one file may have been replaced before the other.
       const reason = isError(error) ? error.message : String(error);
       logger.warn({}, `cannot load the new certificates for ${side}s, keeping the previous ones: ${reason}`);
     }
   };
 }
 
-/** What went wrong while a connection was being encrypted, in words for people. */
+/** Returns a human-readable reason for a failed TLS handshake. */
 export function reasonOf(error: Error): string {
   const { code = "" } = error as NodeJS.ErrnoException;
   return REASONS[code] ?? error.message;

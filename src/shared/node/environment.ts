@@ -1,8 +1,8 @@
 /**
- * A real machine behind the ports of `environment.ts`: its clocks, its random source, its disk, its network.
+ * Implements the interfaces of the top-level `environment.ts` (clock, randomness, disk and network) for Node.
  *
- * Promises what the ports promise and nothing more. Must not know what the bytes it carries mean: formats belong to
- * `server/persistence/` and `server/peers/`.
+ * It provides only the guarantees that those interfaces state. It must not interpret the bytes that it carries: formats
+ * belong to `server/persistence/` and `server/peers/`.
  */
 import type { Environment, Logger, Network } from "../../environment.ts";
 import { nodeClock } from "./clock.ts";
@@ -12,7 +12,7 @@ import { nodeNetwork } from "./network.ts";
 import { nodeRandom } from "./random.ts";
 
 export interface NodeEnvironmentOptions {
-  /** Where log lines go. Default: nowhere. */
+  /** Receives log lines. By default they are discarded. */
   readonly logger?: Logger;
   /** Connections to other members. Default: plaintext. */
   readonly network?: Network;

@@ -11,12 +11,12 @@ function run(source: string): { status: number | null; stdout: string } {
 
 const soon = "new Promise((resolve) => setTimeout(resolve, 50).unref())";
 
-test("a process stays until the work is done, though nothing else holds it", () => {
+test("stayAlive keeps an otherwise idle process alive until the promise settles", () => {
   assert.equal(run(`await ${soon}; console.log("done");`).stdout, "");
   assert.equal(run(`await stayAlive(${soon}); console.log("done");`).stdout, "done\n");
 });
 
-test("and ends then, whether the work succeeded or not", () => {
+test("the process exits after the promise resolves or rejects", () => {
   assert.equal(run("await stayAlive(Promise.resolve());").status, 0);
   assert.equal(run("await stayAlive(Promise.reject(new Error())).catch(() => {});").status, 0);
 });

@@ -1,8 +1,9 @@
 import { MAX_TIMER_MS } from "../arguments/times.ts";
 
 /**
- * Keeps the process from ending while something is under way. A member's timers and sockets do not hold a process (who
- * embeds one must be able to end), so a start or a stop that waits for nothing but a timer would end it silently.
+ * Keeps the process alive while an operation is in progress. A member's timers and sockets are unreferenced, so that an
+ * embedding application can exit. Without this, the process would exit silently during a start or stop that is waiting
+ * only for a timer.
  */
 export async function stayAlive<T>(work: Promise<T>): Promise<T> {
   const timer = setInterval(() => {}, MAX_TIMER_MS);

@@ -13,8 +13,9 @@ export function addressesOf(host: string): Promise<LookupAddress[]> {
 }
 
 /**
- * A `lookup` for sockets with `autoSelectFamily` that starts at another address for each attempt. Node moves on by itself
- * only when TCP fails, so an address that accepts connections and then hangs would otherwise be chosen every time.
+ * Returns a `lookup` for sockets with `autoSelectFamily` that starts at a different address on each attempt. Node tries
+ * the next address only when TCP fails, so an address that accepts connections and then hangs would otherwise be chosen
+ * every time.
  */
 export function rotatedLookup(attempt: number): LookupFunction {
   return (host, _options, done) => {

@@ -19,7 +19,7 @@ async function serve(t: TestContext, listener: RequestListener): Promise<{ clien
   };
 }
 
-test("queued requests share a connection, and any status is a response", async (t) => {
+test("queued requests share a connection, and resolve with the response for any status code", async (t) => {
   const sockets = new Set<unknown>();
   const { client, put } = await serve(t, (request, response) => {
     sockets.add(request.socket);
@@ -44,7 +44,7 @@ test("a body that never ends times out", async (t) => {
   await assert.rejects(client.request({ ...put, timeoutMs: 100 }), { code: "ETIMEDOUT" });
 });
 
-test("aborting and closing tell queued requests from those in flight", async (t) => {
+test("errors from abort and close distinguish queued requests from those in flight", async (t) => {
   const received = Promise.withResolvers<void>();
   const { client, put } = await serve(t, () => received.resolve());
   const inFlight = assert.rejects(client.request(put), { code: "ABORT_ERR", sent: true });

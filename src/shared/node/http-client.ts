@@ -7,10 +7,16 @@ import { type AgentOptions, Agent as SecureAgent } from "node:https";
 import { MAX_TIMER_MS } from "../arguments/times.ts";
 
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
-/** Shorter than the idle timeout of common proxies, so that a request rarely meets a closing connection. */
+/**
+ * Shorter than the idle timeout of common proxies, so that a request is rarely sent on a connection that is being
+ * closed.
+ */
 const IDLE_TIMEOUT_MS = 20_000;
 
-/** The server's certificate is not verified in a resumed TLS session, and may have expired. */
+/**
+ * Disables TLS session resumption, because a resumed session does not verify the server's certificate, which may have
+ * expired.
+ */
 export const NO_RESUMPTION: AgentOptions = { maxCachedSessions: 0 };
 
 export interface HttpRequest {
@@ -50,7 +56,7 @@ export class HttpFailure extends Error {
 export class HttpClient {
   readonly #plain: Agent;
   readonly #secure: SecureAgent;
-  /** Fails a request that is queued or in flight. */
+  /** One callback for each queued or in-flight request, which fails that request. */
   readonly #pending = new Set<(error: Error) => void>();
   #isClosed = false;
 

@@ -2,5 +2,5 @@ import type { Logger } from "../../environment.ts";
 
 const silent = (): void => undefined;
 
-/** Takes log lines and does nothing with them. */
+/** A logger that discards everything. */
 export const nullLogger: Logger = { debug: silent, info: silent, warn: silent, error: silent };

@@ -35,7 +35,7 @@ function gather(connection: Connection, bytes: number): Promise<Buffer> {
   return promise;
 }
 
-test("bytes arrive in order, from small and large pieces, and drain is told when all went out", async (context) => {
+test("small and large writes arrive in order, and onDrain fires when all are sent", async (context) => {
   const { near, far, stop } = await pair(context);
   const pieces = [
     ...Array.from({ length: 20 }, (_, at) => Buffer.alloc(11, at)),
@@ -55,7 +55,7 @@ test("bytes arrive in order, from small and large pieces, and drain is told when
   await stop();
 });
 
-test("a paused receiver makes the sender's queue grow; resume lets it run empty", async (context) => {
+test("the sender's queue grows while the receiver is paused, and drains after it resumes", async (context) => {
   const { near, far, stop } = await pair(context);
   const size = 32 << 20;
   far.pause();
@@ -70,7 +70,7 @@ test("a paused receiver makes the sender's queue grow; resume lets it run empty"
   await stop();
 });
 
-test("close is told once on both ends, with the reason where there is one, also to a handler that comes late", async (context) => {
+test("onClose fires once on each end with the reason, if any, even for a handler registered after the close", async (context) => {
   const { near, far, stop } = await pair(context);
   const ends: string[] = [];
   const farClosed = later<void>();
@@ -90,7 +90,7 @@ test("close is told once on both ends, with the reason where there is one, also 
   await stop();
 });
 
-test("a refused connection and an address in use are told", async () => {
+test("listen fails with EADDRINUSE on a used address, and connect with ECONNREFUSED on a closed one", async () => {
   const listener = await nodeNetwork.listen({ ...loopback, port: await freePort() }, (connection) =>
     connection.destroy(),
   );
@@ -102,7 +102,7 @@ test("a refused connection and an address in use are told", async () => {
   await assert.rejects(nodeNetwork.connect(listener.address, 1000), { code: "ECONNREFUSED" });
 });
 
-test("closing a listener ends the connections it accepted", async (context) => {
+test("closing a listener closes the connections that it accepted", async (context) => {
   const { near, stop } = await pair(context);
   near.onData(() => undefined);
   const closed = later<Error | null>();

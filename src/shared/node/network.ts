@@ -1,4 +1,7 @@
-/** TCP and Unix sockets between processes. Bytes are neither cut nor joined by meaning here: that is `server/peers/`'s. */
+/**
+ * The `Network` implementation for TCP and Unix sockets. It carries raw byte streams; `server/peers/` does the message
+ * framing.
+ */
 import net from "node:net";
 import type { Address, Connection, Listener, Network } from "../../environment.ts";
 import { addressText } from "../wire/urls.ts";
@@ -7,11 +10,11 @@ import { type Encryption, reasonOf } from "./encryption.ts";
 import { rotatedLookup } from "./host-addresses.ts";
 import { readSocket } from "./socket-reader.ts";
 
-/** Pieces of one write up to this many bytes together are copied into one buffer: cheaper than a long list. */
+/** The buffers of a write up to this total size are concatenated, which is cheaper than writing them separately. */
 const maxConcatBytes = 16 * 1024;
 const noBytes = new Uint8Array(0);
 
-/** Idle time after which the system asks whether the other end still lives. */
+/** Idle time before the OS sends TCP keepalive probes. */
 const keepAliveMs = 10_000;
 
 export interface NetworkOptions {
@@ -32,7 +35,7 @@ export function networkWith(encryption: Encryption | null, { usesTls, reusePort 
       const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs };
       const accepted = (socket: net.Socket): void => accept(new TcpConnection(socket));
       const server = encryptionFor(address)?.createServer(options, accepted) ?? net.createServer(options, accepted);
-      // Of an encrypted connection this is the socket beneath, from its first byte on.
+      // For a TLS connection, this event provides the underlying socket before the handshake starts.
       server.prependListener("connection", (socket) => {
         open.add(socket);
         socket.once("close", () => open.delete(socket));
@@ -83,7 +86,7 @@ export function networkWith(encryption: Encryption | null, { usesTls, reusePort 
 
 export const nodeNetwork: Network = networkWith(null);
 
-/** A socket that was accepted elsewhere, as a connection. */
+/** Wraps a socket that was accepted elsewhere in a `Connection`. */
 export function connectionOver(socket: net.Socket): Connection {
   return new TcpConnection(socket);
 }
@@ -96,7 +99,7 @@ class TcpConnection implements Connection {
   #borrowHandler: ((chunk: Uint8Array) => boolean) | null = null;
   #drainHandler: (() => void) | null = null;
   #closeHandler: ((reason: Error | null) => void) | null = null;
-  /** Set once the socket is closed; told to `onClose` also when that comes late. */
+  /** Set once the socket has closed, so that an `onClose` handler that is registered later is still called. */
   #ended = false;
   #closeNotified = false;
 
@@ -134,7 +137,10 @@ class TcpConnection implements Connection {
     return socket.writableLength;
   }
 
-  /** A callback costs a `nextTick`, and is only needed if the system does not take the bytes at once. With TLS it never does. */
+  /**
+   * Avoids the write callback where possible, because it costs a `nextTick`. It is needed only if the write does not
+   * complete synchronously, which with TLS is always the case.
+   */
   #writeOne(bytes: Uint8Array): void {
     const socket = this.#socket;
     if (this.#isEncrypted || socket.writableLength > 0) {

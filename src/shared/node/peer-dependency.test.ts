@@ -5,14 +5,14 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { loadPeer, searchPeersIn } from "./peer-dependency.ts";
 
-test("a missing peer names its install command", async () => {
+test("the error for a missing peer dependency includes the install command", async () => {
   await assert.rejects(loadPeer("@absent/peer/sub"), {
     code: "FAILED_PRECONDITION",
     message: /npm install @absent\/peer$/,
   });
 });
 
-test("peers are found in the fallback directory, and a broken one shows its error", async (t) => {
+test("peer dependencies are found in the fallback directory, and a broken one reports its own error", async (t) => {
   const project = mkdtempSync(join(tmpdir(), "quorate-peer-"));
   t.after(() => rmSync(project, { recursive: true }));
   mkdirSync(join(project, "node_modules"));

@@ -5,7 +5,9 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 
 let fallbackDirectory: string | null = null;
 
-/** Also looks for peers from `directory`. A globally installed CLI passes the current project. */
+/**
+ * Adds `directory` as a fallback for resolving peer dependencies. A globally installed CLI passes the current project.
+ */
 export function searchPeersIn(directory: string): void {
   fallbackDirectory = directory;
 }

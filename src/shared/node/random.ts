@@ -1,14 +1,14 @@
 import { randomFillSync } from "node:crypto";
 import type { Random } from "../../environment.ts";
 
-/** How many random bytes are drawn from the system at once: one call for many numbers. */
+/** Number of random bytes fetched at once, so that one call to the generator serves many numbers. */
 const poolBytes = 4096;
 
-/** Numbers nobody can guess, from the system's generator. */
+/** Returns a cryptographically secure `Random`, backed by the system's generator. */
 export function nodeRandom(): Random {
   const pool = Buffer.allocUnsafeSlow(poolBytes);
   let used = poolBytes;
-  /** Offset of `size` fresh bytes in the pool; bytes are given out once. */
+  /** Returns the offset of `size` unused bytes in the pool. No byte is used twice. */
   const take = (size: number): number => {
     if (used + size > poolBytes) {
       randomFillSync(pool);

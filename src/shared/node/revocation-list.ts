@@ -20,12 +20,15 @@ export class RevocationList {
     this.#path = path;
   }
 
-  /** Returns why certificates with these hexadecimal serial numbers are rejected, or null. An unusable file rejects all. */
+  /**
+   * Returns the reason for rejecting certificates with these hexadecimal serial numbers, or null if they are accepted.
+   * If the file is unusable, all certificates are rejected.
+   */
   problem(serials: readonly string[]): string | null {
     return this.refresh() ?? this.revocation(serials);
   }
 
-  /** Loads the file if it has changed. Returns why it is unusable, or null. */
+  /** Reloads the file if it has changed. Returns the reason why it is unusable, or null if it is usable. */
   refresh(): string | null {
     try {
       this.#load();
@@ -37,7 +40,7 @@ export class RevocationList {
     }
   }
 
-  /** Like `problem`, but by the last list that could be loaded. */
+  /** Like `problem`, but checks against the last list that was loaded successfully. */
   revocation(serials: readonly string[]): string | null {
     const revoked = serials.map(normalized).find((serial) => this.#serials.has(serial));
     return revoked === undefined ? null : `certificate serial ${revoked} is revoked in ${this.#path}`;

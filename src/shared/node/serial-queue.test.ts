@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SerialQueue } from "./serial-queue.ts";
 
-test("work is done one piece after the other, also behind one that fails", async () => {
+test("runs jobs one at a time, and continues after a job fails", async () => {
   const line = new SerialQueue();
   const log: string[] = [];
   const piece = (name: string, error: Error | null = null) =>

@@ -1,9 +1,9 @@
-/** Work that is done one piece after the other, in the order in which it came; a piece that fails holds up no other. */
+/** Runs asynchronous jobs one at a time, in FIFO order. A failed job does not block later ones. */
 export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
   #count = 0;
 
-  /** Pieces that are under way or wait. */
+  /** Number of jobs that are running or waiting. */
   get count(): number {
     return this.#count;
   }

@@ -16,7 +16,7 @@ export type ByteSource = AsyncIterable<Uint8Array | string>;
 export interface SizeLimit {
   /** Largest accepted size, before decoding. */
   readonly maxBytes: number;
-  /** What to do about larger input; ends the error message. */
+  /** Advice for input that exceeds the limit, appended to the error message. */
   readonly remedy?: string;
 }
 

@@ -2,7 +2,10 @@ import type { Clock } from "../../environment.ts";
 
 const SILENT_MS = 60_000;
 
-/** For what may happen a thousand times a second: tells the first time, then once a minute at most, how often it was. */
+/**
+ * Throttles reports of a frequent event. The returned function counts an occurrence, and calls `report` with the total
+ * count on the first occurrence and then at most once a minute.
+ */
 export function onceAMinute(clock: Pick<Clock, "now">, report: (count: number) => void): () => void {
   let count = 0;
   let silentUntil = Number.NEGATIVE_INFINITY;

@@ -77,15 +77,16 @@ export class Trust {
     try {
       return hasPathFor(usage, presented(socket), this.anchors);
     } catch {
-      // OpenSSL's rejection stands for a certificate that cannot be parsed.
+      // If a certificate cannot be parsed, keep OpenSSL's rejection.
       return false;
     }
   }
 }
 
 /**
- * Has only one issuer for each certificate, and can miss those that were sent out of order. A client has nothing better:
- * `getPeerX509Certificate` would remove the leaf before Node checks its host name.
+ * Returns the chain that Node links through `issuerCertificate`. It has only one issuer for each certificate, and can
+ * miss certificates that were sent out of order. A client has no alternative, because `getPeerX509Certificate` would
+ * remove the leaf before Node checks its host name.
  */
 function linkedChain(socket: TLSSocket): X509Certificate[] {
   const chain = new Set<DetailedPeerCertificate>();

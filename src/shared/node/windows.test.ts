@@ -17,7 +17,7 @@ test("a directory is not passed to fsync", async (t) => {
   assert.equal(fsync.mock.callCount(), 0);
 });
 
-test("a named pipe locks a directory under each of its paths until it is released", async () => {
+test("a named pipe locks a directory, whichever path refers to it, until it is released", async () => {
   for (const name of ["a", "b"]) fs.mkdirSync(name);
   fs.symlinkSync("a", "link");
   const lock = await nodeDisk.lock("a");
