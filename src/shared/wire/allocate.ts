@@ -1,6 +1,6 @@
 import { conversion } from "./byte-string.ts";
 
-/** Below this size, clearing the memory costs less than avoiding it. */
+/** Below this size, zero-filled memory is cheaper to allocate than uninitialized memory. */
 const CLEARED_BYTES = 4096;
 
 /** Returns memory with arbitrary content. The caller must overwrite every byte that it exposes. */

@@ -1,4 +1,4 @@
-/** The calls about users and roles; to log in is among the others (`methods.ts`). */
+/** The methods that manage users and roles. `authenticate` is in `methods.ts`. */
 import * as auth from "./gen/etcdserverpb/auth_pb.ts";
 import { type Generated, generated } from "./methods.ts";
 

@@ -10,7 +10,7 @@ suite("byte strings", () => {
     ["the host's conversion", conversion],
     ["the portable conversion", portableConversion],
   ] as const) {
-    test(`${name} keeps every byte, at any offset`, () => {
+    test(`${name} preserves every byte, at any offset`, () => {
       fc.assert(
         fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(5), (bytes, offset) => {
           const string = converter.slice(bytes, 0, bytes.length);
@@ -28,7 +28,7 @@ suite("byte strings", () => {
       assert.equal(converter.allocate(10).length, 10);
     });
 
-    test(`${name} takes values of megabytes`, () => {
+    test(`${name} handles values of several megabytes`, () => {
       const bytes = new Uint8Array(3_000_001);
       for (let i = 0; i < bytes.length; i++) bytes[i] = (i * 7) & 0xff;
       const string = converter.slice(bytes, 0, bytes.length);
@@ -43,7 +43,7 @@ suite("byte strings", () => {
     assert.equal(portableConversion.slice(everyByte, 3, 250), conversion.slice(everyByte, 3, 250));
   });
 
-  test("the order of byte strings is the order of their bytes", () => {
+  test("byte strings sort in the same order as their bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 6 }), fc.uint8Array({ maxLength: 6 }), (a, b) => {
         const order = Buffer.compare(a, b);
@@ -59,17 +59,17 @@ suite("byte strings", () => {
     assert.equal(byteString(everyByte, 256), "");
   });
 
-  test("bounds outside the bytes are refused", () => {
+  test("rejects out-of-range bounds", () => {
     assert.throws(() => byteString(everyByte, 0, 257), /do not lie within 256 bytes/);
     assert.throws(() => byteString(everyByte, 5, 4), RangeError);
     assert.throws(() => byteString(everyByte, Number.NaN), RangeError);
   });
 
-  test("text is not taken for bytes", () => {
+  test("rejects characters above U+00FF", () => {
     assert.throws(() => bytesOf("caf\u00e9 \u20ac"), /character 5 is U\+20ac, not a byte/);
   });
 
-  test("text goes through UTF-8 and back, a byte order mark included", () => {
+  test("text round-trips through UTF-8, including a byte order mark", () => {
     assert.equal(byteStringOfText("\u20ac"), "\u00e2\u0082\u00ac");
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {

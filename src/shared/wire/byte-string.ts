@@ -1,8 +1,9 @@
 /**
- * Byte strings: JavaScript strings with one character (U+0000 to U+00FF) per byte. Why they are used: `kv.ts`.
+ * Byte strings are JavaScript strings with one character (U+0000 to U+00FF) per byte. `kv.ts` explains why they are
+ * used.
  *
- * Where the host has Node's `Buffer` its native conversions are taken; elsewhere (a browser) portable ones. Both give
- * the same results.
+ * Conversions use Node's native `Buffer` methods where available, and portable code elsewhere, such as in a browser.
+ * Both give the same results.
  */
 import type { ByteString } from "./kv.ts";
 
@@ -15,17 +16,17 @@ interface HostBuffer {
   };
 }
 
-/** A way to turn bytes into byte strings and back. */
+/** Converts between bytes and byte strings. */
 export interface ByteStringConversion {
-  /** The bytes from `start` up to `end`, both within `bytes`. */
+  /** Converts the bytes from `start` up to `end`. Both offsets must be within `bytes`. */
   slice(bytes: Uint8Array, start: number, end: number): ByteString;
-  /** Writes all of `string`, for which there must be room behind `offset`. */
+  /** Writes all of `string` at `offset`. `target` must be large enough. */
   write(target: Uint8Array, offset: number, string: ByteString): void;
-  /** New memory with any content. */
+  /** Allocates memory that may be uninitialized. */
   allocate(size: number): Uint8Array;
 }
 
-/** Arguments of one `fromCharCode` call; more could exceed an engine's limit. */
+/** Maximum number of arguments in one `fromCharCode` call. More could exceed an engine's limit. */
 const CHARACTERS_PER_CALL = 4096;
 
 /** Works on every JavaScript engine. */
@@ -46,7 +47,7 @@ export const portableConversion: ByteStringConversion = {
   },
 };
 
-/** Below this length (bytes) a loop is quicker than the call into the host. Measured on Node 24. */
+/** For strings shorter than this, a loop is faster than the native call. Measured on Node 24. */
 const MIN_NATIVE_WRITE_LENGTH = 12;
 
 function hostConversion(host: HostBuffer): ByteStringConversion {
@@ -71,7 +72,7 @@ function hostConversion(host: HostBuffer): ByteStringConversion {
 
 const host = (globalThis as { Buffer?: HostBuffer }).Buffer;
 
-/** The best conversion that this engine has. */
+/** The fastest conversion available in this runtime. */
 export const conversion: ByteStringConversion =
   typeof host?.prototype?.latin1Slice === "function" && typeof host.prototype.latin1Write === "function"
     ? hostConversion(host)
@@ -89,8 +90,8 @@ export function byteString(bytes: Uint8Array, start = 0, end: number = bytes.len
 }
 
 /**
- * The bytes of a byte string, in memory of their own.
- * @throws RangeError on a character above U+00FF: that is text, see `byteStringOfText`.
+ * Converts a byte string to a newly allocated byte array.
+ * @throws RangeError if a character is above U+00FF. Use `byteStringOfText` to encode text.
  */
 export function bytesOf(string: ByteString): Uint8Array {
   for (let i = 0; i < string.length; i++) {
@@ -107,7 +108,7 @@ const NOT_ASCII = /[\u0080-\uffff]/;
 /** Longer strings go to the native codecs, whose fixed cost then matters little. */
 const MAX_SCANNED = 1024;
 
-/** ASCII text is its own UTF-8 encoding. */
+/** Returns true for short ASCII strings, which need no conversion because ASCII is its own UTF-8 encoding. */
 export function isShortAscii(string: string): boolean {
   return string.length <= MAX_SCANNED && !NOT_ASCII.test(string);
 }
@@ -115,14 +116,14 @@ export function isShortAscii(string: string): boolean {
 const utf8Encoder = new TextEncoder();
 const utf8Decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** The UTF-8 bytes of a text. */
+/** Encodes text as a UTF-8 byte string. */
 export function byteStringOfText(text: string): ByteString {
   if (isShortAscii(text)) return text;
   const bytes = utf8Encoder.encode(text);
   return conversion.slice(bytes, 0, bytes.length);
 }
 
-/** A byte string read as UTF-8; what is no UTF-8 becomes U+FFFD. For people, not for round trips. */
+/** Decodes a byte string as UTF-8, for display. Invalid sequences become U+FFFD, so the conversion is lossy. */
 export function textOf(string: ByteString): string {
   if (isShortAscii(string)) return string;
   const bytes = new Uint8Array(string.length);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { type EtcdErrorName, etcdErrors } from "./etcd-errors.ts";
 
-/** From etcd's API: texts without their prefix, by the status they are declared with. */
+/** etcd's error messages without their prefix, grouped by gRPC status. */
 const DECLARED: Readonly<Partial<Record<keyof typeof GrpcStatus, readonly string[]>>> = {
   invalidArgument: [
     "key is not provided",
@@ -72,11 +72,11 @@ const DECLARED: Readonly<Partial<Record<keyof typeof GrpcStatus, readonly string
   dataLoss: ["corrupt cluster"],
   cancelled: ["watch canceled", "request canceled"],
   deadlineExceeded: ["context deadline exceeded"],
-  // Sent with this status, though declared with another.
+  // etcd declares these with another status, but sends them as Unknown.
   unknown: ["too many requests", "re-configuration failed due to not enough started members"],
 };
 
-test("all 63 errors of etcd are here, with their status and exact text, each under a code of its own", () => {
+test("defines all 63 etcd errors with their status, exact message and a unique code", () => {
   const errors = (Object.keys(etcdErrors) as EtcdErrorName[]).map((name) => etcdErrors[name]());
   assert.equal(errors.length, 63);
   assert.equal(new Set(errors.map(({ code }) => code)).size, 63);
@@ -90,7 +90,7 @@ test("all 63 errors of etcd are here, with their status and exact text, each und
   }
 });
 
-test("a call that may succeed later says so", () => {
+test("transient errors are marked as retryable", () => {
   assert.equal(etcdErrors.noLeader().retryable, true);
   assert.equal(etcdErrors.tooManyRequests().retryable, true);
   assert.equal(etcdErrors.compacted().retryable, false);

@@ -1,24 +1,26 @@
 /**
- * All errors of the etcd v3 API, with the gRPC status and the exact text that etcd answers with.
+ * All errors of the etcd v3 API, with the gRPC status and the exact message that etcd returns.
  *
- * Go clients tell errors apart by their text, so texts here name no value: they are part of the protocol. Each call
- * makes a new error, because an error carries the stack of where it was made.
+ * Go clients identify errors by their message, so the messages are part of the protocol and cannot include values. Each
+ * call creates a new error, so that its stack trace points to the caller.
  *
  * Source: etcd's `api/v3rpc/rpctypes/error.go`, and how its server maps errors (`server/etcdserver/api/v3rpc/util.go`).
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 
-/** Every text of etcd's begins with it. */
+/** The prefix of every etcd error message. */
 const PREFIX = "etcdserver: ";
 
 function make(code: string, status: GrpcStatus, text: string, retryable?: true): QuorateError {
   return new QuorateError(code, status, PREFIX + text, retryable === undefined ? {} : { retryable });
 }
 
-/** `etcdErrors.compacted()` makes the error that etcd answers with when a revision is compacted. */
+/** Factories for etcd's errors. For example, `etcdErrors.compacted()` creates the error for a compacted revision. */
 export const etcdErrors = {
   keyNotProvided: (): QuorateError => make("KEY_NOT_PROVIDED", GrpcStatus.invalidArgument, "key is not provided"),
-  /** A put that keeps the value or lease of a key that does not exist; an operation without content. */
+  /**
+   * Returned for a put with `ignoreValue` or `ignoreLease` on a missing key, and for an empty transaction operation.
+   */
   keyNotFound: (): QuorateError => make("KEY_NOT_FOUND", GrpcStatus.invalidArgument, "key not found"),
   valueProvided: (): QuorateError => make("VALUE_PROVIDED", GrpcStatus.invalidArgument, "value is provided"),
   leaseProvided: (): QuorateError => make("LEASE_PROVIDED", GrpcStatus.invalidArgument, "lease is provided"),
@@ -109,7 +111,7 @@ export const etcdErrors = {
   noLeader: (): QuorateError => make("NO_LEADER", GrpcStatus.unavailable, "no leader"),
   leaderChanged: (): QuorateError => make("LEADER_CHANGED", GrpcStatus.unavailable, "leader changed"),
   serverStopped: (): QuorateError => make("SERVER_STOPPED", GrpcStatus.unavailable, "server stopped"),
-  /** After one of the four timeouts a write may or may not have been made. */
+  /** After any of these four timeout errors, a write may or may not have been applied. */
   timeout: (): QuorateError => make("TIMEOUT", GrpcStatus.unavailable, "request timed out"),
   timeoutDueToLeaderFail: (): QuorateError =>
     make("TIMEOUT_LEADER_FAIL", GrpcStatus.unavailable, "request timed out, possibly due to previous leader failure"),
@@ -132,5 +134,5 @@ export const etcdErrors = {
     make("DEADLINE_EXCEEDED", GrpcStatus.deadlineExceeded, "context deadline exceeded"),
 };
 
-/** What an etcd error is called in this house. */
+/** The name of an error factory in `etcdErrors`. */
 export type EtcdErrorName = keyof typeof etcdErrors;

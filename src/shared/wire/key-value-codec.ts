@@ -1,12 +1,13 @@
 /**
- * KeyValue and ResponseHeader, the two messages inside the others.
+ * Codecs for KeyValue and ResponseHeader, which the other messages embed.
  *
  *     KeyValue       { 1 key, 2 create_revision, 3 mod_revision, 4 version, 5 value, 6 lease }
  *     ResponseHeader { 1 cluster_id, 2 member_id, 3 revision, 4 raft_term }
  *
- * In all codecs: a tag is 8 times the field's number, plus 0 for a number or 2 for bytes, texts and messages. Fields
- * with their default value are not written. `write…` writes a message's content into a longer one, last field first;
- * `read…` reads up to `end`, onto `from`, because protobuf merges a message that is sent in two parts.
+ * Conventions for all codecs: a tag is the field number times 8, plus the wire type (0 for varints, 2 for
+ * length-delimited fields). Fields with their default value are omitted. A `write…` function writes a message's fields
+ * into the enclosing message, last field first. A `read…` function reads up to `end` and merges the fields into `from`,
+ * because protobuf merges repeated occurrences of an embedded message.
  */
 import type { KeyValue, ResponseHeader } from "./kv.ts";
 import { type Origin, Reader } from "./reader.ts";
@@ -16,13 +17,19 @@ const NO_KEY_VALUE: KeyValue = { key: "", createRevision: 0, modRevision: 0, ver
 
 const NO_HEADER: ResponseHeader = { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 };
 
-/** A member sends nothing longer, and does not put it together: there may not be the memory for all that is asked for. */
+/**
+ * Maximum size of a response. Encoding stops at this limit, because a request may ask for more data than fits in
+ * memory.
+ */
 export const MAX_RESPONSE_BYTES: number = 256 << 20;
 
-/** The one writer of all codecs: nothing waits while it is in use. */
+/** The writer shared by all codecs. Sharing is safe because encoding is synchronous. */
 export const writer: Writer = new Writer();
 
-/** Encodes with `write`; the result shares memory with others that were encoded, so do not transfer its buffer. */
+/**
+ * Encodes a message with `write`. The result shares its buffer with other encoded messages, so do not transfer the
+ * buffer.
+ */
 export function encoded<M>(write: (w: Writer, message: M) => void, message: M): Uint8Array {
   writer.begin();
   write(writer, message);
@@ -41,7 +48,7 @@ export function appendable<T>(earlier: readonly T[]): T[] {
   return earlier.length === 0 ? [] : [...earlier];
 }
 
-/** `keysOnly`: without the value. */
+/** Writes the fields of a KeyValue. Omits the value if `keysOnly` is true. */
 function writeKeyValue(w: Writer, kv: KeyValue, keysOnly: boolean): void {
   if (kv.lease !== 0n) {
     w.varint64(kv.lease);
@@ -69,7 +76,7 @@ function writeKeyValue(w: Writer, kv: KeyValue, keysOnly: boolean): void {
   }
 }
 
-/** A KeyValue as a field of another message. */
+/** Writes a KeyValue as a field of another message. */
 export function writeKeyValueField(w: Writer, tag: number, kv: KeyValue, keysOnly = false): void {
   const mark = w.written;
   writeKeyValue(w, kv, keysOnly);
@@ -118,7 +125,7 @@ export function decodeKeyValue(bytes: Uint8Array): KeyValue {
   return decoded(readKeyValue, bytes, "response");
 }
 
-/** The header as field 1 of a response. */
+/** Writes the header as field 1 of a response. */
 export function writeHeaderField(w: Writer, header: ResponseHeader): void {
   const mark = w.written;
   if (header.raftTerm !== 0) {
@@ -141,7 +148,7 @@ export function writeHeaderField(w: Writer, header: ResponseHeader): void {
   w.tag(0x0a);
 }
 
-/** Reads the content of a header field that begins at `r.position`. */
+/** Reads a header field whose length prefix starts at `r.position`, and merges it into `from`. */
 export function readHeaderField(r: Reader, end: number, from: ResponseHeader): ResponseHeader {
   const stop = r.lengthDelimited(end);
   let { clusterId, memberId, revision, raftTerm } = from;

@@ -9,10 +9,10 @@ import { type Event_EventType, KeyValueSchema } from "./gen/mvccpb/kv_pb.ts";
 import type * as kv from "./kv.ts";
 import * as codec from "./kv-codec.ts";
 
-suite("codec, beyond what the generated code can be compared with", () => {
+suite("codec edge cases that the comparison with generated code does not cover", () => {
   const noHeader: kv.ResponseHeader = { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 };
 
-  test("keysOnly leaves the values out and keeps the rest", () => {
+  test("keysOnly omits the values and keeps the other fields", () => {
     const pair = { key: "k", createRevision: 1, modRevision: 2, version: 3, value: "secret", lease: 4n };
     const result = { kvs: [pair, pair], more: true, count: 9, keysOnly: true };
     const sent = codec.decodeRangeResponse(codec.encodeRangeResponse(noHeader, result));
@@ -20,14 +20,14 @@ suite("codec, beyond what the generated code can be compared with", () => {
     assert.deepEqual(sent.result, { kvs: [bare, bare], more: true, count: 9, keysOnly: false });
   });
 
-  test("a piece of a streamed range can go without a header", () => {
+  test("a chunk of a streamed range can omit the header", () => {
     const piece = { kvs: [], more: false, count: 0, keysOnly: false };
     const sent = fromBinary(generated.RangeStreamResponseSchema, codec.encodeRangeStreamResponse(null, piece));
     assert.notEqual(sent.rangeResponse, undefined);
     assert.equal(sent.rangeResponse?.header, undefined);
   });
 
-  test("bounds beyond 2^53 are the largest number there is; the same in stored data is refused", () => {
+  test("request bounds beyond 2^53 are clamped to safe integers, but such a revision in a KeyValue is rejected", () => {
     const max = (1n << 63n) - 1n;
     const request = create(generated.RangeRequestSchema, { limit: max, maxModRevision: max, revision: -max });
     const decoded = codec.decodeRangeRequest(toBinary(generated.RangeRequestSchema, request));
@@ -38,7 +38,7 @@ suite("codec, beyond what the generated code can be compared with", () => {
     assert.throws(() => codec.decodeKeyValue(stored), /not below 2\^53/);
   });
 
-  test("of a comparison's union only what came last counts", () => {
+  test("the last member of a comparison's oneof wins", () => {
     const encodeCompare = (targetUnion: generated.Compare["targetUnion"]): Uint8Array =>
       toBinary(generated.CompareSchema, create(generated.CompareSchema, { target: 3, targetUnion }));
     const both = Buffer.concat([
@@ -61,8 +61,8 @@ suite("codec, beyond what the generated code can be compared with", () => {
     });
   });
 
-  test("a known field with another wire type is unknown", () => {
-    // Field 1 (key) as a number.
+  test("a known field with an unexpected wire type is skipped", () => {
+    // Field 1 (key), encoded as a varint.
     assert.equal(codec.decodePutRequest(Uint8Array.of(0x08, 0x05)).key, "");
   });
 
@@ -81,7 +81,7 @@ suite("codec, beyond what the generated code can be compared with", () => {
       () => codec.decodeTxnRequest(codec.encodeTxnRequest(nestedTxn(codec.MAX_TXN_DEPTH + 1))),
       (error: unknown) => error instanceof QuorateError && error.code === "TXN_TOO_DEEP",
     );
-    // Deep enough to break a stack, in bytes that no encoder made.
+    // Build the bytes directly, nested deeply enough to overflow the stack.
     let bomb: Uint8Array = new Uint8Array();
     for (let level = 0; level < 20_000 && bomb.length < 100_000; level++) {
       const op = new BinaryWriter().tag(4, WireType.LengthDelimited).bytes(bomb).finish();
@@ -90,7 +90,7 @@ suite("codec, beyond what the generated code can be compared with", () => {
     assert.throws(() => codec.decodeTxnRequest(bomb), /nests more than 32 deep/);
   });
 
-  test("a transaction's response nests no deeper either, and has no operation without content", () => {
+  test("rejects a transaction response that is nested too deeply or has an empty operation", () => {
     const nested = (depth: number): kv.TxnResult => {
       let result: kv.TxnResult = { succeeded: true, responses: [] };
       for (let level = 1; level < depth; level++) {
@@ -105,7 +105,7 @@ suite("codec, beyond what the generated code can be compared with", () => {
     assert.throws(() => codec.decodeTxnResponse(Uint8Array.of(0x1a, 0)), /without content/);
   });
 
-  test("an event of an unknown type is refused, not guessed", () => {
+  test("rejects a watch event of an unknown type", () => {
     const sent = create(WatchResponseSchema, { events: [{ type: 2 as Event_EventType }] });
     assert.throws(() => codec.decodeWatchResponse(toBinary(WatchResponseSchema, sent)), /unknown type 2/);
   });

@@ -11,9 +11,9 @@ import { Event_EventType, KeyValueSchema } from "./gen/mvccpb/kv_pb.ts";
 import type * as kv from "./kv.ts";
 import * as codec from "./kv-codec.ts";
 
-// Arbitrary messages, as Quorate holds them.
+// Generators of random messages in Quorate's in-memory representation.
 
-/** As `fc.record`, giving plain objects, which is what decoders make. */
+/** Like `fc.record`, but generates only plain objects, as the decoders do. */
 function record<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record<T>(model, { noNullPrototype: true });
 }
@@ -72,7 +72,7 @@ const compactionRequest: fc.Arbitrary<kv.CompactionRequest> = record({
   revision: anyNumber,
   physical: fc.boolean(),
 });
-/** Only the comparand of the target is set: the others cannot be told on the wire. */
+/** Sets only the operand that `target` selects, because the others are not encoded. */
 const compare: fc.Arbitrary<kv.Compare> = record({
   result: enumeration,
   target: fc.nat(4),
@@ -142,7 +142,7 @@ const watchResponse: fc.Arbitrary<kv.WatchResponse> = record({
   ),
 });
 
-// The same messages for the generated code.
+// Conversions of these messages to initializers for the generated code.
 
 type Init<S extends DescMessage> = MessageInitShape<S>;
 
@@ -224,7 +224,7 @@ const txnRequestInit = (m: kv.TxnRequest): Init<typeof generated.TxnRequestSchem
   failure: m.failure.map(requestOpInit),
 });
 
-/** A result together with its header: what the response codecs take and give. */
+/** A result with its header, as the response codecs accept and return it. */
 interface Reply<R> {
   readonly header: kv.ResponseHeader;
   readonly result: R;
@@ -371,7 +371,7 @@ function hex(array: Uint8Array): string {
   return Buffer.from(array).toString("hex");
 }
 
-/** Fields that no message of ours has, of several wire types. */
+/** Encodes fields of several wire types whose numbers no message uses. */
 function unknownFields(): Uint8Array {
   const w = new BinaryWriter();
   w.tag(1000, WireType.Varint).uint64(12345678901234n);
@@ -384,25 +384,25 @@ for (const { name, schema, message, init, encode, decode } of cases) {
   suite(name, () => {
     const generatedBytes = (m: unknown): Uint8Array => toBinary(schema, create(schema, init(m)));
 
-    test("is encoded to the bytes of the generated code", () => {
+    test("encodes to the same bytes as the generated code", () => {
       fc.assert(fc.property(message, (m) => assert.equal(hex(encode(m)), hex(generatedBytes(m)))));
     });
 
-    test("is decoded from the bytes of the generated code", () => {
+    test("decodes the bytes that the generated code produces", () => {
       fc.assert(fc.property(message, (m) => assert.deepEqual(decode(generatedBytes(m)), m)));
     });
 
-    test("two encodings joined are merged as the generated code merges them", () => {
+    test("merges two concatenated encodings as the generated code does", () => {
       fc.assert(
         fc.property(message, message, (a, b) => {
           const joined = Buffer.concat([encode(a), encode(b)]);
-          // Back to bytes: equal bytes are equal messages.
+          // Compare the messages by re-encoding them.
           assert.equal(hex(encode(decode(joined))), hex(toBinary(schema, fromBinary(schema, joined))));
         }),
       );
     });
 
-    test("unknown fields are passed over", () => {
+    test("skips unknown fields", () => {
       fc.assert(
         fc.property(message, (m) => {
           assert.deepEqual(decode(Buffer.concat([unknownFields(), encode(m), unknownFields()])), m);
@@ -410,7 +410,7 @@ for (const { name, schema, message, init, encode, decode } of cases) {
       );
     });
 
-    test("every cut and every damaged byte gives a message or a QuorateError", () => {
+    test("truncated or corrupted input decodes to a message or throws a QuorateError", () => {
       fc.assert(
         fc.property(message, fc.nat(), fc.nat(255), fc.nat(), (m, at, byte, cut) => {
           const damaged = Uint8Array.from(encode(m));
@@ -427,7 +427,7 @@ for (const { name, schema, message, init, encode, decode } of cases) {
       );
     });
 
-    test("any bytes give a message or a QuorateError", () => {
+    test("random bytes decode to a message or throw a QuorateError", () => {
       fc.assert(
         fc.property(fc.uint8Array({ maxLength: 64 }), (any) => {
           try {
@@ -440,7 +440,7 @@ for (const { name, schema, message, init, encode, decode } of cases) {
       );
     });
 
-    test("no bytes are the message with every default", () => {
+    test("accepts empty input, which encodes a message with all defaults", () => {
       assert.equal(hex(toBinary(schema, fromBinary(schema, new Uint8Array()))), "");
       assert.doesNotThrow(() => decode(new Uint8Array()));
     });

@@ -1,16 +1,17 @@
 /**
- * The wire: etcd v3's hot messages to bytes and back.
+ * Protobuf codecs for the performance-critical etcd v3 messages: the KV service, key-value pairs and watch responses.
  *
- * For: the KV service, key-value pairs, and what watchers are sent. Written by hand because the generated code (in
- * `gen/`, for all other messages) is several times slower and has a bigint for each revision.
+ * They are handwritten because the generated code (in `gen/`, used for all other messages) is several times slower and
+ * uses a bigint for each revision.
  *
- * Promises: what is encoded here every protobuf implementation reads, and the other way round; decoding any bytes
- * gives a message or a `QuorateError`, in time and memory bounded by their number; unknown fields are passed over.
+ * Guarantees: the encoding is compatible with every protobuf implementation, in both directions. Decoding arbitrary
+ * bytes returns a message or throws a `QuorateError`, in time and memory bounded by the input size. Unknown fields are
+ * skipped.
  *
- * Must not know what the messages mean: no check of a key, a limit or a permission is made here.
+ * The codecs must not interpret messages, so they do not validate keys, limits or permissions.
  *
- * An encoded message is cut from a chunk of memory that others share: keep it or write it, do not transfer its buffer.
- * Encoding `number`s that are not whole or not below 2^53 is an `InvariantViolation`.
+ * An encoded message is a view of a shared buffer. The caller may retain it or write it out, but must not transfer the
+ * buffer. Encoding a `number` that is not a safe integer throws an `InvariantViolation`.
  */
 export { decodeKeyValue, encodeKeyValue } from "./key-value-codec.ts";
 export {

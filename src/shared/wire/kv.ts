@@ -1,12 +1,12 @@
 /**
- * The messages of etcd's KV and Watch services as Quorate holds them in memory, and their names in the code.
+ * In-memory types for the messages of etcd's KV and Watch services.
  *
- * Keys and values are *byte strings*: JavaScript strings with one character (0 to 255) for each byte. V8 stores them
- * one byte a character, compares them with `<` in byte order, hashes them, and frees them one by one, while a
- * `Uint8Array` costs 100 bytes more and keeps its whole chunk alive. `byte-string.ts` converts.
+ * Keys and values are *byte strings*: JavaScript strings with one character (0 to 255) per byte. V8 stores them with
+ * one byte per character, compares them with `<` in byte order, hashes them natively and frees them individually. A
+ * `Uint8Array` costs 100 more bytes and retains its whole buffer. `byte-string.ts` has the conversions.
  *
- * Revisions, versions and counts are numbers (below 2^53, checked when decoded); lease ids are signed 64-bit bigints.
- * Field names and numbers: `proto/`; the codec is in `kv-codec.ts`.
+ * Revisions, versions and counts are numbers, which decoding checks to be below 2^53. Lease IDs are signed 64-bit
+ * bigints. `proto/` defines the field names and numbers, and `kv-codec.ts` has the codecs.
  */
 
 /** A string with one character (U+0000 to U+00FF) per byte. */

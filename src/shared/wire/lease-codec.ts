@@ -1,5 +1,5 @@
 /**
- * The server's side of lease renewals.
+ * Server-side codecs for lease renewals.
  *
  *     LeaseKeepAliveRequest  { 1 ID }
  *     LeaseKeepAliveResponse { 1 header, 2 ID, 3 TTL }

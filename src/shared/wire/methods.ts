@@ -1,6 +1,6 @@
 /**
- * The calls of the etcd v3 API that clients make: path, codec, and whether a call may be repeated elsewhere after the
- * connection broke. A write may not: it could have taken effect.
+ * The etcd v3 methods that clients call. Each has a path, its codecs, and a flag for whether it may be retried on
+ * another member after a connection failure. Writes may not be retried, because they may already have taken effect.
  */
 import {
   create,
@@ -66,7 +66,7 @@ export const txn: Method<TxnRequest, codec.Response<TxnResult>> = {
   encode: codec.encodeTxnRequest,
   decode: codec.decodeTxnResponse,
 };
-/** The reply's header has the store's revision. */
+/** The response header contains the store's current revision. */
 export const compact: Method<CompactionRequest, ResponseHeader> = {
   path: `${KV}/Compact`,
   repeatable: false,
@@ -150,6 +150,6 @@ export const moveLeader: Generated<
   false,
 );
 
-/** Repeatable: one token more is no harm. */
+/** Safe to retry, because issuing an extra token is harmless. */
 export const authenticate: Generated<typeof auth.AuthenticateRequestSchema, typeof auth.AuthenticateResponseSchema> =
   generated("Auth/Authenticate", auth.AuthenticateRequestSchema, auth.AuthenticateResponseSchema, true);

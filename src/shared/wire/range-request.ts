@@ -1,6 +1,6 @@
 import { type ByteString, type RangeRequest, SortOrder, SortTarget } from "./kv.ts";
 
-/** Asks for one key, or what `options` say: all else is as if it was left out. */
+/** Builds a range request for `key`. Fields that `options` does not set get their protobuf defaults. */
 export function rangeRequest(key: ByteString, options: Partial<Omit<RangeRequest, "key">> = {}): RangeRequest {
   return {
     key,

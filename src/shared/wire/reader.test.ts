@@ -20,7 +20,7 @@ function isMalformed(pattern: RegExp): (error: unknown) => boolean {
 }
 
 suite("reader", () => {
-  test("reads the numbers of another implementation", () => {
+  test("reads varints written by another protobuf implementation", () => {
     fc.assert(
       fc.property(fc.bigInt({ min: -(1n << 63n), max: (1n << 63n) - 1n }), (value) => {
         const bytes = new BinaryWriter().int64(value).finish();
@@ -49,7 +49,7 @@ suite("reader", () => {
     }
   });
 
-  test("a number must end, within ten bytes and within its message", () => {
+  test("rejects a varint that is truncated or longer than ten bytes", () => {
     assert.throws(() => reader().number(0), isMalformed(/ends within a number/));
     assert.throws(() => reader(0x80).number(1), isMalformed(/ends within a number/));
     assert.throws(() => reader(0x80, 0x01).number(1), isMalformed(/ends within a number/));
@@ -57,35 +57,35 @@ suite("reader", () => {
     assert.throws(() => reader(...Array(11).fill(0x80)).number(11), isMalformed(/more than 10 bytes/));
   });
 
-  test("a number in more bytes than needed is still that number", () => {
+  test("accepts a varint that is not minimally encoded", () => {
     assert.equal(reader(0x81, 0x80, 0x00).number(3), 1);
     assert.equal(reader(0x80, 0x00).bool(2), false);
   });
 
-  test("a length beyond the message is refused before anything is taken", () => {
+  test("rejects a length that exceeds the enclosing message", () => {
     assert.throws(
       () => reader(5, 1, 2).byteString(3),
       isMalformed(/a field of 5 bytes where 2 are left \(byte 0 of 3/),
     );
     const huge = new BinaryWriter().uint64(1n << 40n).finish();
     assert.throws(() => new Reader(huge, "request").byteString(huge.length), isMalformed(/1099511627776 bytes/));
-    // The nested message's end counts, not that of the bytes.
+    // The limit is the end of the nested message, not the end of the buffer.
     assert.throws(() => reader(2, 1, 2).byteString(2), isMalformed(/2 bytes where 1 are left/));
   });
 
-  test("a text must be UTF-8", () => {
+  test("rejects a string that is not valid UTF-8", () => {
     assert.equal(reader(3, 0xe2, 0x82, 0xac).text(4), "\u20ac");
     assert.throws(() => reader(2, 0xc3, 0x28).text(3), isMalformed(/not valid UTF-8/));
   });
 
-  test("field number 0 and tags above 32 bits do not exist", () => {
+  test("rejects field number 0 and tags longer than 32 bits", () => {
     assert.throws(() => reader(0x02).tag(1), isMalformed(/number 0/));
     assert.throws(() => reader(0x80, 0x00).tag(2), isMalformed(/number 0/));
     assert.throws(() => reader(0x88, 0x80, 0x80, 0x80, 0x10).tag(5), isMalformed(/more than 32 bits/));
     assert.equal(reader(0x82, 0x04).tag(2), 0x202);
   });
 
-  test("unknown fields of every wire type are passed over exactly", () => {
+  test("skips unknown fields of every wire type", () => {
     const group = (w: BinaryWriter, depth: number): void => {
       w.tag(99, WireType.StartGroup);
       w.tag(1, WireType.Bit64).fixed64(5n);
@@ -104,7 +104,7 @@ suite("reader", () => {
     assert.equal(r.position, bytes.length);
   });
 
-  test("what cannot be passed over is refused", () => {
+  test("rejects malformed unknown fields", () => {
     assert.throws(() => reader(1, 2, 3).skip(0x09, 3), isMalformed(/ends within a field/));
     assert.throws(() => reader(1, 2, 3).skip(0x0d, 3), isMalformed(/ends within a field/));
     assert.throws(() => reader().skip(0x0c, 0), isMalformed(/without a start-group tag/));
@@ -115,7 +115,7 @@ suite("reader", () => {
     assert.throws(() => reader(...Array(5000).fill(0x0b)).skip(0x0b, 5000), isMalformed(/nested more than 32 deep/));
   });
 
-  test("a server's bytes are blamed on the server", () => {
+  test("reports a malformed response as MALFORMED_RESPONSE with status INTERNAL", () => {
     assert.throws(
       () => new Reader(new Uint8Array([0x80]), "response").number(1),
       (error: unknown) =>

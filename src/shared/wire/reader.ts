@@ -1,7 +1,7 @@
 /**
- * Reads protobuf's wire format (https://protobuf.dev/programming-guides/encoding/) from bytes that anybody may have
- * sent: each length is checked against what is there before anything is made of it, and what is malformed is answered
- * with a `QuorateError`, never with another exception.
+ * Reads the protobuf wire format (https://protobuf.dev/programming-guides/encoding/) from untrusted input. Every length
+ * is checked against the remaining bytes before it is used. Malformed input throws a `QuorateError`, never another
+ * exception.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { conversion } from "./byte-string.ts";
@@ -10,7 +10,7 @@ import type { ByteString } from "./kv.ts";
 /** Wire types, the low three bits of a tag. */
 const WireType = { varint: 0, fixed64: 1, bytes: 2, startGroup: 3, endGroup: 4, fixed32: 5 } as const;
 
-/** Groups within groups that are skipped; they are long out of use. */
+/** Maximum nesting depth of skipped groups. Groups are a deprecated protobuf feature. */
 const MAX_GROUP_DEPTH = 32;
 
 const TWO_32 = 4294967296;
@@ -23,10 +23,12 @@ const HIGH: 0 | 1 = LOW === 0 ? 1 : 0;
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Who sent what is read: a client its request, or a server its response. Decides the error's code. */
+/** Whether the input is a client's request or a server's response. This determines the error code. */
 export type Origin = "request" | "response";
 
-/** Reads one message, whose nested messages are parts of the same bytes: hence `end` in place of sub-readers. */
+/**
+ * Reads one message. Nested messages are read in place, so methods take an `end` offset instead of using sub-readers.
+ */
 export class Reader {
   /** Offset of the next byte. */
   position = 0;
@@ -43,7 +45,7 @@ export class Reader {
     this.length = bytes.length;
   }
 
-  /** An error for what was found at `position`. */
+  /** Creates an error for malformed input at offset `at`. */
   malformed(detail: string, at: number = this.position): QuorateError {
     return this.#origin === "request"
       ? new QuorateError(
@@ -58,7 +60,7 @@ export class Reader {
         );
   }
 
-  /** A field's tag: number times 8 plus wire type. */
+  /** Reads a field's tag: the field number times 8, plus the wire type. */
   tag(end: number): number {
     const start = this.position;
     const first = this.#bytes[start] ?? 0;
@@ -72,7 +74,7 @@ export class Reader {
     return this.#low >>> 0;
   }
 
-  /** An int64 or uint64 as a number. @throws QuorateError if it is not below 2^53. */
+  /** Reads an int64 or uint64 as a number. @throws QuorateError if it is not a safe integer */
   number(end: number): number {
     const start = this.position;
     const value = this.#signed(end);
@@ -81,17 +83,17 @@ export class Reader {
   }
 
   /**
-   * An int64 as a number, and the largest or least safe number for one beyond.
+   * Reads an int64 as a number, clamped to the range of safe integers.
    *
-   * For bounds and comparands: no revision, version or count reaches 2^53, so that a comparison with a bound beyond
-   * it has the same outcome as one with the bound itself. Clients do say "no limit" with the largest int64.
+   * Use it for bounds and comparison operands. No revision, version or count reaches 2^53, so clamping does not change
+   * the result of a comparison. Clients do send the maximum int64 to mean "no limit".
    */
   bound(end: number): number {
     const value = this.#signed(end);
     return Number.isSafeInteger(value) ? value : Math.sign(value) * Number.MAX_SAFE_INTEGER;
   }
 
-  /** An int32 or enum: the low 32 bits of the varint, signed. */
+  /** Reads an int32 or enum: the low 32 bits of the varint, signed. */
   int32(end: number): number {
     this.#varint64(end);
     return this.#low;
@@ -117,7 +119,7 @@ export class Reader {
     return unsigned[0] ?? 0n;
   }
 
-  /** The length of a field, and with it the end of what follows. */
+  /** Reads the length prefix of a length-delimited field, and returns the offset at which the field ends. */
   lengthDelimited(end: number): number {
     const start = this.position;
     const first = this.#bytes[start] ?? 0x80;
@@ -144,7 +146,7 @@ export class Reader {
     return string;
   }
 
-  /** A text. @throws QuorateError if it is no UTF-8. */
+  /** Reads a string field. @throws QuorateError if it is not valid UTF-8 */
   text(end: number): string {
     const stop = this.lengthDelimited(end);
     const bytes = this.#bytes.subarray(this.position, stop);
@@ -157,7 +159,7 @@ export class Reader {
     }
   }
 
-  /** Passes over a field that is not known. */
+  /** Skips an unknown field. */
   skip(tag: number, end: number): void {
     this.#skip(tag, end, 0);
   }

@@ -1,5 +1,5 @@
 /**
- * The KV service's requests.
+ * Codecs for the KV service's requests.
  *
  *     RangeRequest       { 1 key, 2 range_end, 3 limit, 4 revision, 5 sort_order, 6 sort_target, 7 serializable,
  *                          8 keys_only, 9 count_only, 10 min_mod, 11 max_mod, 12 min_create, 13 max_create }
@@ -7,7 +7,7 @@
  *     DeleteRangeRequest { 1 key, 2 range_end, 3 prev_kv }
  *     CompactionRequest  { 1 revision, 2 physical }
  *
- * Revisions, limits and comparands beyond 2^53 are read as the largest safe number: see `Reader.bound`.
+ * Revisions, limits and comparison operands beyond 2^53 are clamped to safe integers; see `Reader.bound`.
  */
 import { decoded, encoded } from "./key-value-codec.ts";
 import type { CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest } from "./kv.ts";
@@ -15,7 +15,7 @@ import { rangeRequest } from "./range-request.ts";
 import type { Reader } from "./reader.ts";
 import type { Writer } from "./writer.ts";
 
-/** What every optional field of a range is when it is not sent. */
+/** A range request in which every field has its default value. */
 export const NO_RANGE: RangeRequest = rangeRequest("");
 
 const NO_PUT: PutRequest = { key: "", value: "", lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
@@ -116,7 +116,7 @@ export function readRangeRequest(r: Reader, end: number, from: RangeRequest = NO
   };
 }
 
-/** A bytes field, unless it is empty. */
+/** Writes a bytes field, unless it is empty. */
 export function writeBytes(w: Writer, tag: number, value: string): void {
   if (value === "") return;
   w.byteString(value);
@@ -239,7 +239,10 @@ export function decodePutRequest(bytes: Uint8Array): PutRequest {
   return decoded(readPutRequest, bytes, "request");
 }
 
-/** Decodes what validation needs. The value is left empty, to save a copy, unless `ignoreValue` forbids one. */
+/**
+ * Decodes a put request for validation. Skips the value to save a copy, unless `ignoreValue` is set, which requires
+ * checking that the value is empty.
+ */
 export function decodePutForValidation(bytes: Uint8Array): PutRequest {
   const request = decoded((r, end) => readPutRequest(r, end, NO_PUT, true), bytes, "request");
   return request.ignoreValue ? decodePutRequest(bytes) : request;

@@ -1,12 +1,12 @@
 /**
- * The KV service's responses: a header and a result. All begin with `1 header`.
+ * Codecs for the KV service's responses. Each response has a header in field 1, followed by the result.
  *
  *     RangeResponse       { 2 kvs*, 3 more, 4 count }      RangeStreamResponse { 1 range_response }
  *     PutResponse         { 2 prev_kv }                    DeleteRangeResponse { 2 deleted, 3 prev_kvs* }
  *     TxnResponse         { 2 succeeded, 3 responses* }    CompactionResponse  { }
  *     ResponseOp          oneof { 1 range, 2 put, 3 delete_range, 4 txn }
  *
- * A header of null is left out: so are those of all pieces of a streamed range but the last.
+ * A null header is omitted. In a streamed range, only the last chunk has a header.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import {
@@ -33,7 +33,7 @@ import type { Reader } from "./reader.ts";
 import { MAX_TXN_DEPTH } from "./txn-request-codec.ts";
 import type { Writer } from "./writer.ts";
 
-/** What a client gets back. A header that was not sent is all zero. */
+/** A decoded response. If the server sent no header, all header fields are zero. */
 export interface Response<R> {
   readonly header: ResponseHeader;
   readonly result: R;
@@ -210,7 +210,9 @@ function responseOp<T extends ResponseOp["type"]>(type: T, response: Response<Re
   return { type, revision: response.header.revision, result: response.result } as ResponseOp;
 }
 
-/** The same oneof member read before, onto which the next one is merged. */
+/**
+ * Returns the previously read oneof member if it has the same type, so that the next occurrence can be merged into it.
+ */
 function previousOfType<T extends ResponseOp["type"]>(
   op: ResponseOp | null,
   type: T,
@@ -265,7 +267,7 @@ function readTxnResponse(r: Reader, end: number, from = NO_TXN_RESPONSE, depth =
   return { header, result: { succeeded, responses } };
 }
 
-/** Reads a message of which only the field 1, a header, or a whole response, is known. */
+/** Reads the header in field 1 of a response, and skips all other fields. */
 function readHeaderOnly(r: Reader, end: number): ResponseHeader {
   let header = NO_HEADER;
   while (r.position < end) {
@@ -287,7 +289,7 @@ export function decodeRangeResponse(bytes: Uint8Array): Response<RangeResult> {
   return decoded(readRangeResponse, bytes, "response");
 }
 
-/** A piece of a streamed range. Only the last one has a header, a count and `more`. */
+/** Encodes one chunk of a streamed range. Only the last chunk has a header, a count and `more`. */
 export function encodeRangeStreamResponse(header: ResponseHeader | null, result: RangeResult): Uint8Array {
   writer.begin(MAX_RESPONSE_BYTES);
   writeRangeResponse(writer, header, result);

@@ -1,5 +1,5 @@
 /**
- * The KV service's transactions.
+ * Codec for the KV service's transaction requests.
  *
  *     TxnRequest { 1 compare*, 2 success*, 3 failure* }
  *     RequestOp  oneof { 1 range, 2 put, 3 delete_range, 4 txn }
@@ -21,8 +21,8 @@ import {
 import type { Writer } from "./writer.ts";
 
 /**
- * Transactions within transactions, the outermost counted. Far above any use, and far below what the stack bears:
- * a few bytes a level would otherwise let a small request nest deep.
+ * Maximum nesting depth of transactions, including the outermost. It is far above practical use and far below the stack
+ * limit. Each level takes only a few bytes, so without a limit a small request could overflow the stack.
  */
 export const MAX_TXN_DEPTH = 32;
 
@@ -48,7 +48,7 @@ function writeCompare(w: Writer, compare: Compare): void {
   }
 }
 
-/** The member of the oneof that belongs to the target, also when it is zero: so do etcd's clients. */
+/** Writes the oneof member that `target` selects, even if it is zero, as etcd's clients do. */
 function writeComparand(w: Writer, compare: Compare): void {
   switch (compare.target) {
     case CompareTarget.version:
@@ -86,7 +86,7 @@ function readCompare(r: Reader, end: number): Compare {
   while (r.position < end) {
     const tag = r.tag(end);
     if (tag >= 0x20 && tag <= 0x40 && (tag === 0x3a || (tag & 7) === 0) && tag !== 0x38) {
-      // Of a oneof only what came last counts.
+      // The last member of a oneof wins, so clear any earlier one.
       version = 0;
       createRevision = 0;
       modRevision = 0;
@@ -155,7 +155,7 @@ function writeRequestOp(w: Writer, op: RequestOp): void {
   }
 }
 
-/** The last kind of request counts; two of the same kind in a row are merged. */
+/** Reads a RequestOp. The last oneof member wins, and consecutive members of the same type are merged. */
 function readRequestOp(r: Reader, end: number, depth: number): RequestOp {
   let op = NO_OP;
   while (r.position < end) op = readRequestOpField(r, end, op, depth);

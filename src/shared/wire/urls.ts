@@ -14,7 +14,10 @@ export function socketPathOf(url: string): string | null {
   return /^unixs?:(?:\/\/)?(.*)$/is.exec(url)?.[1] ?? null;
 }
 
-/** The name that a certificate must have for a Unix socket: as in etcd's client, the file name without a `:port` suffix. */
+/**
+ * Returns the host name that a certificate must have for a Unix socket. As in etcd's client, it is the file name
+ * without a `:port` suffix.
+ */
 export function socketHostName(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1).replace(/:\d+$/, "");
 }
@@ -36,7 +39,10 @@ export function addressText({ host, port, path }: Address): string {
   return path ?? `${host}:${port}`;
 }
 
-/** Restricts a listener on 0.0.0.0 to IPv4 if another of the addresses has the same port, which it could otherwise not bind. */
+/**
+ * Restricts a listener on 0.0.0.0 to IPv4 if another address in `all` has the same port. A dual-stack listener would
+ * conflict with that address.
+ */
 export function amongListeners(address: Address, all: readonly Address[]): Address {
   const isShared = address.port !== 0 && all.some(({ host, port }) => port === address.port && host !== address.host);
   return address.host === "0.0.0.0" && isShared ? { ...address, ipv4Only: true } : address;

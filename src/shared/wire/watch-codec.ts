@@ -1,5 +1,5 @@
 /**
- * What a watcher is sent.
+ * Codec for watch responses.
  *
  *     WatchResponse { 1 header, 2 watch_id, 3 created, 4 canceled, 5 compact_revision, 6 cancel_reason, 7 fragment,
  *                     11 events* }

@@ -13,7 +13,7 @@ function written(write: (w: Writer) => void): Uint8Array {
 }
 
 suite("writer", () => {
-  test("numbers are read back by another implementation, and take the fewest bytes", () => {
+  test("varints are minimally encoded, and readable by another protobuf implementation", () => {
     const edges = [0, 1, 127, 128, 16383, 16384, 2 ** 21 - 1, 2 ** 21, 2 ** 28 - 1, 2 ** 28, 2 ** 31, 2 ** 32 - 1];
     const large = [2 ** 32, 2 ** 35 - 1, 2 ** 35, 2 ** 42, 2 ** 49, Number.MAX_SAFE_INTEGER];
     const check = (value: number): void => {
@@ -29,7 +29,7 @@ suite("writer", () => {
     fc.assert(fc.property(fc.maxSafeInteger(), check));
   });
 
-  test("bigints are read back by another implementation", () => {
+  test("bigints are readable by another protobuf implementation", () => {
     const check = (value: bigint): void => {
       const bytes = written((w) => w.varint64(value));
       assert.equal(new BinaryReader(bytes).uint64(), BigInt.asUintN(64, value));
@@ -42,13 +42,13 @@ suite("writer", () => {
     fc.assert(fc.property(fc.bigInt({ min: -(1n << 63n), max: (1n << 64n) - 1n }), check));
   });
 
-  test("a number that is not whole or not safe is refused", () => {
+  test("rejects a number that is not a safe integer", () => {
     for (const bad of [0.5, 2 ** 53, -(2 ** 53), Number.NaN, Number.POSITIVE_INFINITY, 2 ** 40 + 0.5]) {
       assert.throws(() => written((w) => w.varint(bad)), InvariantViolation);
     }
   });
 
-  test("fields come out in the reverse order, each as tag, length, content", () => {
+  test("fields appear in reverse order of writing, each as tag, length and content", () => {
     const bytes = written((w) => {
       const mark = w.written;
       w.text("h\u00e9");
@@ -61,7 +61,7 @@ suite("writer", () => {
     assert.deepEqual([...bytes], [0x1a, 8, 0x0a, 1, 0xff, 0x12, 3, 0x68, 0xc3, 0xa9]);
   });
 
-  test("a message handed out is not written to again, however many follow and however large they are", () => {
+  test("a returned message is never overwritten by later messages of any size", () => {
     const w = new Writer();
     const messages: { bytes: Uint8Array; fill: string; size: number }[] = [];
     for (let i = 0; i < 300; i++) {
@@ -82,7 +82,7 @@ suite("writer", () => {
     }
   });
 
-  test("a message that outgrows its chunk bit by bit stays whole", () => {
+  test("a message that gradually outgrows its chunk stays intact", () => {
     const count = 100_000;
     const bytes = written((w) => {
       for (let i = count - 1; i >= 0; i--) w.varint(i);
@@ -92,7 +92,7 @@ suite("writer", () => {
     assert.equal(reader.pos, bytes.length);
   });
 
-  test("what was begun and not finished is dropped", () => {
+  test("an unfinished message is discarded", () => {
     const w = new Writer();
     w.begin();
     w.text("unfinished");
@@ -103,7 +103,7 @@ suite("writer", () => {
     assert.equal(w.finish().length, 0);
   });
 
-  test("a message longer than it may be is given up, and the next one is whole", () => {
+  test("a message over the size limit throws, and the next message is unaffected", () => {
     const w = new Writer();
     const write = (length: number): Uint8Array => {
       w.begin(300_000);
@@ -121,7 +121,7 @@ suite("writer", () => {
     assert.equal(w.finish().length, 300_004);
   });
 
-  test("a large message takes hardly more memory than it has bytes, and short ones go on where they were", () => {
+  test("a large message allocates little extra memory, and small messages then continue in the shared chunk", () => {
     const w = new Writer();
     const write = (length: number): Uint8Array => {
       w.begin();
@@ -140,7 +140,7 @@ suite("writer", () => {
     assert.equal(behind.byteOffset + behind.length, before.byteOffset);
   });
 
-  test("a long message leaves no memory behind that short ones would keep", () => {
+  test("small messages do not retain the buffer of an earlier large message", () => {
     const w = new Writer();
     w.begin();
     w.byteString("x".repeat(2 << 20));

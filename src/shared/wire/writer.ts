@@ -1,32 +1,34 @@
 /**
- * Writes protobuf's wire format (https://protobuf.dev/programming-guides/encoding/), from the last byte to the first.
+ * Writes the protobuf wire format (https://protobuf.dev/programming-guides/encoding/) backwards, from the last byte to
+ * the first.
  *
- *     chunk  [ free ............. | this message | messages handed out before ]
+ *     chunk  [ free ............. | this message | previously returned messages ]
  *                                 ^ position     ^ end
  *
- * Backwards, because a message inside another is preceded by its length: written last, the length is known, and no
- * pass is needed to compute it. So whoever writes a message writes its fields in descending order, and each field as
- * content, then length, then tag. Messages are cut from a shared chunk without a copy; a large one has a chunk to itself.
+ * An embedded message is preceded by its length. When writing backwards, the length is known by the time it is needed,
+ * so no sizing pass is required. Callers must therefore write fields in descending order, and each field as content,
+ * then length, then tag. Messages are returned as views of a shared chunk, without copying. A large message gets its
+ * own chunk.
  */
 import { assert, GrpcStatus, QuorateError } from "../../errors.ts";
 import { conversion } from "./byte-string.ts";
 import type { ByteString } from "./kv.ts";
 
-/** Bytes of a shared chunk. A message that does not fit into the rest of one goes to a new one. */
+/** Size of a shared chunk, in bytes. A message that does not fit in the remaining space moves to a new chunk. */
 const CHUNK_SIZE = 128 * 1024;
 /**
- * Bytes. What usually comes in front of a large value: its key, numbers and a header. Memory beyond what a message needs
- * brings about collections of garbage, each of which looks at all keys.
+ * Extra space allocated in front of a large value, for its key, numeric fields and header. It is small because excess
+ * allocation triggers garbage collections, each of which scans all keys.
  */
 const HEADROOM_BYTES = 4 * 1024;
 const NO_CHUNK = new Uint8Array(0);
 
 const TWO_32 = 4294967296;
 
-/** A number's eight bytes, to take a bigint apart without arithmetic on it. */
+/** Scratch space for splitting a bigint into 32-bit halves without bigint arithmetic. */
 const scratch: BigUint64Array<ArrayBuffer> = new BigUint64Array(1);
 const halves: Uint32Array<ArrayBuffer> = new Uint32Array(scratch.buffer);
-/** Where the low half is: 0 on little-endian machines. */
+/** Index of the low half in `halves`: 0 on little-endian machines. */
 const LOW: 0 | 1 = new Uint8Array(Uint32Array.of(1).buffer)[0] === 1 ? 0 : 1;
 const HIGH: 0 | 1 = LOW === 0 ? 1 : 0;
 
@@ -37,7 +39,7 @@ export class Writer {
   #position: number;
   #end: number;
   #maxBytes: number = Number.POSITIVE_INFINITY;
-  /** The shared chunk, and how much of it is free, while a large message is written elsewhere. */
+  /** Saves the shared chunk and its free size while a large message is written to its own chunk. */
   #shared: Uint8Array = NO_CHUNK;
   #sharedEnd = 0;
 
@@ -48,15 +50,15 @@ export class Writer {
   }
 
   /**
-   * Starts a message; what was written since the last `finish` is dropped.
-   * @param maxBytes a longer message is given up while it is written: QuorateError RESPONSE_TOO_LARGE
+   * Starts a message, and discards anything written since the last `finish`.
+   * @param maxBytes size limit; writing a longer message throws QuorateError RESPONSE_TOO_LARGE
    */
   begin(maxBytes: number = Number.POSITIVE_INFINITY): void {
     this.#position = this.#end;
     this.#maxBytes = maxBytes;
   }
 
-  /** The message written since `begin`. It is the caller's; nothing writes there again. */
+  /** Returns the message written since `begin`. The writer never modifies those bytes again. */
   finish(): Uint8Array {
     const message = this.#chunk.subarray(this.#position, this.#end);
     this.#end = this.#position;
@@ -68,26 +70,28 @@ export class Writer {
     return message;
   }
 
-  /** Bytes written since `begin`. The difference of two is the length of what was written between. */
+  /** Number of bytes written since `begin`. Pass an earlier value to `lengthSince` to write a length prefix. */
   get written(): number {
     return this.#end - this.#position;
   }
 
-  /** A field's number and wire type in one byte: fields 1 to 15. */
+  /** Writes a one-byte tag (field number and wire type), which covers fields 1 to 15. */
   tag(tag: number): void {
     if (this.#position === 0) this.#grow(1);
     this.#chunk[--this.#position] = tag;
   }
 
-  /** The length of a message within a message: of all that was written since `written` was `mark`. */
+  /**
+   * Writes the length prefix of an embedded message: the number of bytes written since `written` was equal to `mark`.
+   */
   lengthSince(mark: number): void {
     this.#unsigned32(this.#end - this.#position - mark);
   }
 
-  /** An int64, uint64, int32 or enum. @throws InvariantViolation unless it is a whole number below 2^53. */
+  /** Writes an int64, uint64, int32 or enum. @throws InvariantViolation if the value is not a safe integer */
   varint(value: number): void {
     if (value >= 0 && value < TWO_32) {
-      // A fraction would be lost in the shifts.
+      // The bit shifts would silently drop a fractional part.
       if (!Number.isInteger(value)) assert(false, `varint: ${value} is not an integer`);
       this.#unsigned32(value);
       return;
@@ -96,13 +100,13 @@ export class Writer {
     this.#unsigned64(value >>> 0, Math.floor(value / TWO_32) >>> 0);
   }
 
-  /** An int64 or uint64; taken modulo 2^64. */
+  /** Writes an int64 or uint64, modulo 2^64. */
   varint64(value: bigint): void {
     scratch[0] = value;
     this.#unsigned64(halves[LOW] ?? 0, halves[HIGH] ?? 0);
   }
 
-  /** Bytes, then their length. */
+  /** Writes a byte string, then its length prefix. */
   byteString(value: ByteString): void {
     const length = value.length;
     if (this.#position < length) this.#grow(length);
@@ -111,14 +115,14 @@ export class Writer {
     this.#unsigned32(length);
   }
 
-  /** A text as UTF-8, then its length. */
+  /** Writes text as UTF-8, then its length prefix. */
   text(value: string): void {
     const bytes = utf8.encode(value);
     this.raw(bytes);
     this.#unsigned32(bytes.length);
   }
 
-  /** Bytes without a length. */
+  /** Writes bytes without a length prefix. */
   raw(bytes: Uint8Array): void {
     if (this.#position < bytes.length) this.#grow(bytes.length);
     this.#position -= bytes.length;
@@ -184,7 +188,7 @@ export class Writer {
     chunk[at] = rest;
   }
 
-  /** Makes room for `size` more bytes in front of what this message has so far. */
+  /** Moves the current message to a new chunk that has space for `size` more bytes in front of it. */
   #grow(size: number): void {
     const written = this.#end - this.#position;
     if (written + size > this.#maxBytes) throw tooLarge(written + size, this.#maxBytes);
@@ -201,7 +205,10 @@ export class Writer {
   }
 }
 
-/** In the words of etcd's server, which clients know; it has at least so many bytes. */
+/**
+ * Creates the error for an oversized response, with the message that clients know from etcd's server. `bytes` is a
+ * lower bound on the response's size.
+ */
 function tooLarge(bytes: number, maxBytes: number): QuorateError {
   const text = `grpc: trying to send message larger than max (${bytes} vs. ${maxBytes})`;
   return new QuorateError("RESPONSE_TOO_LARGE", GrpcStatus.resourceExhausted, text);
