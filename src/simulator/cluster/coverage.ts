@@ -1,17 +1,17 @@
 /**
- * Coverage marks: which rare paths a run reached, and how often. Seen from outside (effects of engines, log lines,
- * faults, counters).
+ * Coverage counters, which record how often a run reached each rare code path. They are collected from outside the code
+ * under test, from engine effects, log messages, faults and the members' own counters.
  */
 import type { Effects } from "../../server/consensus/engine.ts";
 import type { DiskOperation } from "../virtual/disk-call.ts";
 
-/** What a log line or an effect must be for a mark. */
+/** A coverage counter that is incremented by every log message that matches `pattern`. */
 interface LogCounter {
   readonly name: string;
   readonly pattern: RegExp;
 }
 
-/** Marks made by log lines and notices, by what these say. */
+/** Counters for log messages and notices. */
 const logCounters: readonly LogCounter[] = [
   { name: "election won", pattern: /won the election/ },
   { name: "leader deposed", pattern: /leader becomes a follower/ },
@@ -34,7 +34,7 @@ const logCounters: readonly LogCounter[] = [
   { name: "removed from the cluster", pattern: /was removed from the cluster/ },
 ];
 
-/** Marks made by effects. */
+/** Counters for engine effects. */
 const effectCounters = ["snapshot sent", "snapshot installed", "log truncated", "untrusted start"] as const;
 
 /** Optimizations that only a busy member uses in production. The fixed seeds of the test suite must reach each one. */
@@ -62,7 +62,7 @@ export class Coverage {
     this.#hits.set(name, (this.#hits.get(name) ?? 0) + 1);
   }
 
-  /** Adds a member's own counter to a mark. It is read when the marks are. */
+  /** Adds a member's own counter to the counter `name`. `count` is called whenever `counts` is read. */
   track(name: string, count: () => number): void {
     this.#tracked.push({ name, count });
   }
@@ -82,7 +82,7 @@ export class Coverage {
     for (const { reason } of effects.refused) this.hit(`refused: ${reason}`);
   }
 
-  /** By name, with how often each was reached; 0: never. */
+  /** The number of hits of each counter, by name. 0 means that the path was never reached. */
   get counts(): ReadonlyMap<string, number> {
     const counts = new Map(this.#hits);
     for (const { name, count } of this.#tracked) counts.set(name, (counts.get(name) ?? 0) + count());

@@ -1,4 +1,4 @@
-/** Why nothing moves: what each member of a world that does not come to rest is doing, in words. */
+/** Explains a liveness failure by describing the committed log and the current state of each member. */
 
 import type { WorldMember } from "./world/member.ts";
 import type { World } from "./world/world.ts";

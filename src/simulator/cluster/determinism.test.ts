@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runSeed } from "./run-seed.ts";
 
-/** Runs each twice: what differs came from outside of the simulated world. */
+/** Each seed runs twice. Any difference between the two runs comes from outside the simulation. */
 const SEEDS = 200;
 /** Long enough for elections, faults and restarts. */
 const DURATION_MS = 1_500;
 
-test("the same seed is the same run, byte for byte", async () => {
+test("running a seed twice produces an identical trace", async () => {
   const hashes = new Set<string>();
   for (let seed = 1; seed <= SEEDS; seed++) {
     const options = { seed, durationMs: DURATION_MS };
@@ -19,7 +19,7 @@ test("the same seed is the same run, byte for byte", async () => {
   assert.equal(hashes.size, SEEDS, "two seeds gave the same run");
 });
 
-test("whether lines are kept changes nothing", async () => {
+test("keeping trace lines does not change the trace hash", async () => {
   const withoutLines = await runSeed({ seed: 7, durationMs: DURATION_MS });
   const withLines = await runSeed({ seed: 7, durationMs: DURATION_MS, keepLines: 1_000 });
   assert.equal(withLines.traceHash, withoutLines.traceHash);

@@ -1,9 +1,9 @@
 /**
- * What the simulator's clients saw, and what the cluster's log says really happened: the two things that checkers hold
- * against each other.
+ * Types for the two inputs that checkers compare: the history that the simulated clients observed, and the reference
+ * history derived from the committed log.
  *
- * Times are true virtual milliseconds; two things at the same time happened in the order of their `order` numbers, which
- * count invocations, answers and watch messages of all clients in one sequence.
+ * Times are in milliseconds of virtual time, without any clock drift. Events at the same time are ordered by `order`, a
+ * single sequence that numbers the invocations, responses and watch messages of all clients.
  */
 import type { MemberId } from "../../environment.ts";
 import type {
@@ -20,7 +20,7 @@ import type {
   WatchEvent,
 } from "../../shared/wire/kv.ts";
 
-/** A moment in the history: unique, and growing with time. */
+/** The virtual time and sequence number of an event. `order` is unique and increases with time. */
 export interface EventTime {
   readonly at: number;
   readonly order: number;
@@ -42,45 +42,50 @@ export type ClientResult =
   | { readonly type: "deleteRange"; readonly result: DeleteRangeResult }
   | { readonly type: "txn"; readonly result: TxnResult }
   | { readonly type: "compact" }
-  /** `ttl` in seconds, as granted. */
+  /** `ttl` is the granted TTL in seconds. */
   | { readonly type: "leaseGrant"; readonly ttl: number }
   | { readonly type: "leaseRevoke" }
-  /** `ttl` in seconds; 0: there is no such lease any more. */
+  /** `ttl` is in seconds. 0 means that the lease no longer exists. */
   | { readonly type: "leaseKeepAlive"; readonly ttl: number };
 
 export type Outcome =
-  /** `revision` is the header's. */
+  /** The call succeeded. `revision` comes from the response header. */
   | { readonly type: "answered"; readonly revision: number; readonly result: ClientResult }
-  /** Answered with an error that says that nothing was done. `code` is the gRPC status. */
+  /** The call failed with an error that guarantees that it had no effect. `code` is the gRPC status. */
   | { readonly type: "refused"; readonly code: number; readonly message: string }
-  /** Timed out, given up, or the connection broke: it may have happened, may happen yet, or never. */
+  /** The call timed out, was abandoned or lost its connection. It may have taken effect, and may still do so. */
   | { readonly type: "unknown"; readonly message: string };
 
-/** One call of one client. A client has one call under way at a time. */
+/** A call made by a client. Each client has at most one call in flight. */
 export interface Call {
-  /** Unique, from 1. Values that a call writes contain it as `#<id>#`, so that each is written by one call only. */
+  /**
+   * Unique, starting at 1. Every value that the call writes contains `#<id>#`, so no two calls write the same value.
+   */
   readonly id: number;
   readonly client: number;
-  /** 0 until it was there for the first time: one that is about to join has no id yet. */
+  /** The ID of the member that was called, or 0 if the member has not joined yet and so has no ID. */
   member: MemberId;
-  /** Which life of the member's process took it, 0: none; a restarted one may have applied less. */
+  /**
+   * The incarnation of the member's process that received the call, or 0 if none did. A restarted process may have
+   * applied fewer entries.
+   */
   incarnation: number;
   readonly request: ClientRequest;
   readonly invoked: EventTime;
-  /** Null while it is under way; a call still under way at the end counts as unknown. */
+  /** Null while the call is in flight. A call still in flight when the run ends has an unknown outcome. */
   returned: EventTime | null;
   outcome: Outcome | null;
 }
 
-/** A message on a watch, as it came. */
+/** A message that a client received on a watch. */
 export type WatchMessage =
-  /** `revision` is the header's, as in all of them. */
+  /** In every message type, `revision` comes from the response header. */
   | { readonly type: "created"; readonly moment: EventTime; readonly revision: number }
   | {
       readonly type: "events";
       readonly moment: EventTime;
       readonly revision: number;
-      /** More of the same revisions follow in the next message. */
+      /** True if the next message continues this one with more events of the same revisions. */
       readonly fragment: boolean;
       readonly events: readonly WatchEvent[];
     }
@@ -93,13 +98,13 @@ export type WatchMessage =
       readonly reason: string;
     };
 
-/** One watch from its creation to the end of its stream; one that is taken up again elsewhere is another record. */
+/** A watch from its creation to the end of its stream. A watch that resumes on another stream gets a new record. */
 export interface WatchRecord {
   readonly client: number;
   readonly member: MemberId;
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
-  /** 0: from its creation on. */
+  /** 0 means that the watch receives only changes made after its creation. */
   readonly startRevision: number;
   readonly prevKv: boolean;
   readonly noPut: boolean;
@@ -109,11 +114,11 @@ export interface WatchRecord {
   ended: string | null;
 }
 
-/** A write to a resource outside the cluster that refuses a fence smaller than one it has seen. */
+/** A write to an external resource that rejects any fencing token lower than the highest it has seen. */
 export interface GuardedWrite {
   readonly lock: string;
   readonly client: number;
-  /** The create revision of the lock's key. */
+  /** The fencing token, which is the create revision of the lock key. */
   readonly fence: number;
   readonly moment: EventTime;
   readonly accepted: boolean;
@@ -123,37 +128,37 @@ export interface History {
   readonly calls: readonly Call[];
   readonly watches: readonly WatchRecord[];
   readonly guardedWrites: readonly GuardedWrite[];
-  /** How much faster or slower than true time a member's clock may run, as a share of it. */
+  /** The maximum drift of a member's clock in either direction, as a fraction of elapsed virtual time. */
   readonly clockDrift: number;
 }
 
-/** What one revision changed. */
+/** The changes made by one revision. */
 export interface CommittedChange {
   readonly revision: number;
-  /** In the order of their operations; with `prevKv` where there was a version before. */
+  /** The events in operation order. `prevKv` is set if the key had a previous version. */
   readonly events: readonly WatchEvent[];
   /** Position in the log. */
   readonly index: number;
-  /** When a member first gave it out as committed. */
+  /** When the first member reported the entry as committed. */
   readonly committed: EventTime;
-  /** A lease that was revoked, by a client or because it expired; null: a client's write. */
+  /** The lease whose revocation or expiry caused the change, or null for a client write. */
   readonly revokedLease: LeaseId | null;
 }
 
 export interface CommittedLease {
   readonly id: LeaseId;
-  /** Seconds. */
+  /** The TTL in seconds. */
   readonly ttl: number;
   readonly granted: EventTime;
-  /** Null: alive at the end. */
+  /** Null if the lease still existed at the end of the run. */
   readonly revoked: EventTime | null;
   /** The store's revision right after it was revoked. */
   readonly revokedRevision: number | null;
 }
 
-/** The cluster's one history, from the committed log applied by a replica of its own. */
+/** The authoritative history of the cluster, obtained by applying the committed log to a separate keyspace. */
 export interface ReferenceHistory {
-  /** `changes[i]` is revision i + 2: an empty store is at revision 1. */
+  /** `changes[i]` is revision i + 2, because an empty store is at revision 1. */
   readonly changes: readonly CommittedChange[];
   readonly leases: readonly CommittedLease[];
   readonly compactions: readonly { readonly revision: number; readonly committed: EventTime }[];
@@ -162,13 +167,13 @@ export interface ReferenceHistory {
 export interface Violation {
   /** The checker's name. */
   readonly property: string;
-  /** One sentence with the facts, then lines that explain it. */
+  /** A one-sentence summary, followed by lines of detail. */
   readonly message: string;
 }
 
 export interface HistoryChecker {
   readonly name: string;
-  /** Where the property is defined. */
+  /** The paper or document that defines the property. */
   readonly source: string;
   check(history: History, reference: ReferenceHistory): Violation | null;
 }

@@ -1,8 +1,11 @@
 /**
- * Coming to rest. First the faults end inside a random healthy quorum while everything else stays broken: whoever asks
- * one of its members must get an answer within a bounded time. Half of it is under load: limits may be drawn so small that
- * a member takes longer for a snapshot than the others for the entries up to the next. Then everything heals, and all
- * members must come to the same state.
+ * The liveness check, which runs in two phases.
+ *
+ * First, faults are removed within a randomly chosen quorum while all other members stay faulty. Every member of that
+ * quorum must respond to requests within a time bound. The workload stops halfway through the bound, because the
+ * randomized limits can be so small that a member cannot install a snapshot before the others take the next one.
+ *
+ * Then all faults are removed, and all members must converge to the same state.
  */
 
 import type { MemberId } from "../../environment.ts";
@@ -23,13 +26,16 @@ import { ClientLink } from "./world/client-link.ts";
 import type { WorldMember } from "./world/member.ts";
 import type { World } from "./world/world.ts";
 
-/** Virtual time within which a healthy quorum must answer, and all members must agree. */
+/** Virtual time within which a healthy quorum must respond, and within which all members must converge. */
 const BOUND_MS = 30_000;
 const PROBE_RETRY_MS = 100;
-/** A learner serves no such calls, and a cluster without room refuses writes: both have answered. */
+/**
+ * Errors that count as a response to a probe. A learner rejects the probes, and a cluster over its quota rejects
+ * writes.
+ */
 const EXPECTED_ERRORS = /learner|database space exceeded/;
 
-/** A question that must be answered. */
+/** A request that must get a response within the time bound. */
 interface Probe {
   readonly description: string;
   status: string;
@@ -50,8 +56,9 @@ export class Liveness {
   }
 
   /**
-   * Runs both phases; what does not come to pass is a violation.
-   * @param healed what else must come to rest when everything is healthy, before the members can
+   * Runs both phases, and reports a violation if a condition is not met in time.
+   * @param afterHeal waits for other activity that must finish once all faults are removed, before the members can
+   * converge
    */
   async run(afterHeal: () => Promise<void> | undefined = () => undefined): Promise<void> {
     const world = this.#world;
@@ -97,14 +104,17 @@ export class Liveness {
     world.violated(property, lines.join("\n"));
   }
 
-  /** Voters that suffice under every membership that anybody may go by; null: too many are gone for good. */
+  /**
+   * Chooses members that form a quorum in every membership that may be in use. Returns null if too many members are
+   * permanently lost.
+   */
   #chooseQuorum(): WorldMember[] | null {
     const world = this.#world;
     const candidates = world.members.filter(
       (member) =>
         world.isInCluster(member) && member.state !== "refusing" && !this.#nemesis.damageBudget.isDamaged(member),
     );
-    // Nothing tells yet who suffices.
+    // No membership is committed yet, so all initial members are required.
     if (world.observer.truth.index === 0) return candidates.length === world.plan.cluster.members ? candidates : null;
     const memberships = this.#memberships(candidates);
     const isQuorum = (members: readonly WorldMember[]): boolean => {
@@ -121,7 +131,7 @@ export class Liveness {
     return chosen;
   }
 
-  /** The committed one, and those that members go by, which may not be committed. */
+  /** Returns the committed membership and those that `members` know of, which may be uncommitted. */
   #memberships(members: readonly WorldMember[]): Membership[] {
     const { properties, truth: reference } = this.#world.observer;
     const known = [reference.membership];
@@ -132,7 +142,7 @@ export class Liveness {
     return known;
   }
 
-  /** Ends what is wrong with these, and between them. */
+  /** Removes all faults from `members` and from the links between them, and starts any that are down. */
   #clearFaults(members: readonly WorldMember[]): void {
     const world = this.#world;
     const { network } = world;
@@ -157,8 +167,9 @@ export class Liveness {
   }
 
   /**
-   * Who was started for an addition that is in nobody's log any more waits for ever; who watches there moves on. Not so a
-   * member that was removed: it must be told, and end.
+   * Permanently stops each member whose addition is no longer in any log. It would wait to join forever, and stopping
+   * it makes its watchers move to another member. A removed member is left running, because it must learn of its
+   * removal and exit by itself.
    */
   #stopUnjoinedMembers(): void {
     const world = this.#world;
@@ -171,7 +182,7 @@ export class Liveness {
     }
   }
 
-  /** A write and a linearizable read at a member, asked again until they are answered. */
+  /** Sends a write and a linearizable read to `member`, and retries each until it gets a response. */
   #probe(member: WorldMember): Probe[] {
     const key = byteStringOfText(`probe/${member.slot}`);
     return [
@@ -204,7 +215,7 @@ export class Liveness {
     return probe;
   }
 
-  /** Which watchers still wait, in words. */
+  /** Describes each watcher that has no watch or has not yet received all its events. */
   #describeLaggingWatchers(): string[] {
     const { changes } = this.#world.observer.truth;
     return this.#workload.watchers.flatMap(({ progress }, at) => {
@@ -216,7 +227,10 @@ export class Liveness {
     });
   }
 
-  /** All that take part have applied everything, and have the same state. */
+  /**
+   * Returns true if every current member that is able to start has applied all committed entries and matches the
+   * reference state.
+   */
   #hasConverged(): boolean {
     const { truth: reference } = this.#world.observer;
     if (reference.index === 0) return false;

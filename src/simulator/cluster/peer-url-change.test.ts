@@ -1,4 +1,6 @@
-/** Members that get other peer URLs while one of them is away: whole members in a world without faults of its own. */
+/**
+ * Tests changing the peer URLs of members while another member is down. Runs complete members, with no random faults.
+ */
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import { encodeCommand } from "../../server/state-machine/command.ts";
@@ -7,7 +9,10 @@ import { drawPlan } from "./plan/draw.ts";
 import type { WorldMember } from "./world/member.ts";
 import { World } from "./world/world.ts";
 
-/** As an operator moves a member: its URL is changed in the cluster, then it is stopped, and started with the new one. */
+/**
+ * Changes a member's peer URL as an operator would: updates it in the cluster, stops the member, and restarts it with
+ * the new URL.
+ */
 async function changePeerUrl(world: World, member: WorldMember): Promise<void> {
   const peerUrl = `http://${member.name}:2390`;
   const { leader } = world;
@@ -33,9 +38,9 @@ async function until(world: World, condition: () => boolean): Promise<void> {
   assert.ok(conditionMet, `not within 20 s:\n${world.trace.lines.slice(-30).join("\n")}`);
 }
 
-suite("members that moved", () => {
+suite("changing peer URLs", () => {
   for (const seed of [1, 2]) {
-    test(`find one that was away and knows none of their new places (seed ${seed})`, async () => {
+    test(`a member that was down while all other peer URLs changed reconnects and catches up (seed ${seed})`, async () => {
       const plan = drawPlan(seed, { members: 3, faults: [] });
       const world = new World({ plan, settle, keepLines: 10_000 });
       const [first, second, absent] = world.members;

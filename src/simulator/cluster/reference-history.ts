@@ -1,6 +1,6 @@
 /**
- * The cluster's one history: every entry, when a member first gives it out as committed, applied by a keyspace of the
- * simulator's own. What members and clients saw is held against it.
+ * Records the reference history. When the first member reports an entry as committed, the entry is applied to the
+ * simulator's own keyspace. Checkers compare what members and clients observed with the result.
  */
 import { type Entry, EntryKind } from "../../server/consensus/engine.ts";
 import { decodeMembershipEntry, emptyMembership, type Membership } from "../../server/consensus/membership.ts";
@@ -17,9 +17,9 @@ export class ReferenceHistoryRecorder implements ReferenceHistory {
   readonly leases: Mutable<CommittedLease>[] = [];
   readonly compactions: { readonly revision: number; readonly committed: EventTime }[] = [];
   readonly keyspace: Keyspace = new Keyspace();
-  /** Who takes part, by the last committed change. */
+  /** The last committed membership. */
   membership: Membership = emptyMembership;
-  /** What the state looked like after each entry, by index - 1. */
+  /** The fingerprint of the state after each entry. Entry i is at position i - 1. */
   readonly #fingerprints: string[] = [];
   readonly #activeLeases = new Map<LeaseId, Mutable<CommittedLease>>();
 
@@ -28,12 +28,15 @@ export class ReferenceHistoryRecorder implements ReferenceHistory {
     return this.#fingerprints.length;
   }
 
-  /** The state after the entry at `index`; null if that is not committed. */
+  /** Returns the fingerprint of the state after the entry at `index`, or null if that entry is not committed. */
   fingerprint(index: number): string | null {
     return this.#fingerprints[index - 1] ?? null;
   }
 
-  /** Entries come once each, in order: who calls this has left out those that another member gave out before. */
+  /**
+   * Applies a committed entry. The caller must pass each entry exactly once and in order, skipping those that another
+   * member has already reported.
+   */
   applyCommitted(entry: Entry, moment: EventTime): void {
     if (entry.kind === EntryKind.membership) {
       const { context, membership } = decodeMembershipEntry(entry.data);
@@ -90,13 +93,16 @@ export class ReferenceHistoryRecorder implements ReferenceHistory {
   }
 }
 
-/** What two members that applied the same entries must agree on, cheap enough to ask after each entry. */
+/**
+ * Returns a summary of the state that must be equal on all members that applied the same entries. It is cheap enough to
+ * compute after every entry.
+ */
 export function fingerprintOf(keyspace: Keyspace): string {
   const { revision, compactRevision, keyCount, liveBytes, historyBytes } = keyspace;
   return `${revision} ${compactRevision} ${keyCount} ${liveBytes} ${historyBytes} ${keyspace.leases.list().length}`;
 }
 
-/** What an entry says, for the trace. */
+/** Describes an entry for the trace. */
 export function describeEntry(entry: Entry): string {
   if (entry.kind === EntryKind.noop) return "noop";
   if (entry.kind === EntryKind.membership) {

@@ -1,4 +1,7 @@
-/** Situations in which the simulator found a fault, made by hand: so they stay, whatever the seeds stand for later. */
+/**
+ * Regression tests for bugs that the simulator found. The faults are scripted, so the scenarios survive changes to how
+ * a seed generates its faults.
+ */
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import type { Fault } from "./faults/fault.ts";
@@ -7,11 +10,11 @@ import type { WorkloadPlan } from "./plan/workload-plan.ts";
 import { runPlan, type SeedResult } from "./run-seed.ts";
 
 const faultDefaults = { forMs: 0, other: 0, amount: 0 };
-/** Clusters that differ in their limits, delays and disks. */
+/** These seeds produce clusters with different limits, delays and disks. */
 const SEEDS = [1, 3, 23];
 const KEPT_LINES = 100_000;
 
-/** Clients that do little: what counts is who hears of it. */
+/** A light workload, because these tests depend on which members receive the writes and not on load. */
 const lightWorkload: WorkloadPlan = {
   clients: 2,
   thinkMs: 200,
@@ -36,7 +39,10 @@ const lightWorkload: WorkloadPlan = {
   lockers: 0,
 };
 
-/** Members with quick elections, and these faults. */
+/**
+ * Runs a cluster with a short election timeout under `faults`. Asserts that every kind of fault occurred and that no
+ * checker failed.
+ */
 async function run(seed: number, durationMs: number, faults: readonly Fault[], members = 3): Promise<SeedResult> {
   const plan = drawPlan(seed, { members, durationMs, faults: [] });
   const cluster = { ...plan.cluster, electionMs: 300, heartbeatMs: 30, priorities: false };
@@ -46,7 +52,7 @@ async function run(seed: number, durationMs: number, faults: readonly Fault[], m
   return result;
 }
 
-/** Asserts that lines of the trace match these, in this order. */
+/** Asserts that the trace contains lines that match `patterns`, in order. */
 function assertTraceMatches({ trace, seed }: SeedResult, patterns: readonly RegExp[]): void {
   let at = 0;
   for (const pattern of patterns) {
@@ -56,17 +62,19 @@ function assertTraceMatches({ trace, seed }: SeedResult, patterns: readonly RegE
   }
 }
 
-suite("found by the simulator", () => {
-  // Seed 3000100 of Paxos: nobody took part in a cluster without a first entry, so that nothing was asked of it.
-  test("a cluster whose disks hang while it is founded is founded as soon as they are well", async () => {
+suite("regressions found by the simulator", () => {
+  // Paxos seed 3000100: until the first entry was committed, the cluster counted as having no members, so none was
+  // probed.
+  test("a cluster whose disk hangs during bootstrap finishes bootstrapping once the disk recovers", async () => {
     for (const seed of SEEDS) {
       const result = await run(seed, 600, [{ ...faultDefaults, kind: "hangingDisk", at: 1, forMs: 900, target: 0 }], 1);
       assertTraceMatches(result, [/healthy from now on: m0/, /truth/, /everything is healthy/]);
     }
   });
 
-  // Seed 23: m2 heard the leader, whom its log did not name, had no link to it, and stayed behind for ever.
-  test("a member that was away while another was added and took the lead can answer it", async () => {
+  // Seed 23: m2 received messages from a leader that was not in its log. It had no link to that leader and never caught
+  // up.
+  test("a member that was down while a new member joined and became leader catches up after a restart", async () => {
     for (const seed of SEEDS) {
       const result = await run(seed, 12_000, [
         { ...faultDefaults, kind: "kill", at: 2_000, forMs: 9_000, target: 2 },
@@ -82,8 +90,8 @@ suite("found by the simulator", () => {
     }
   });
 
-  // Seed 1: m2 knew m0 and m1, which took its connections and told it nothing; it stood for pre-votes for ever.
-  test("a member that was removed while it was away is told so by those it knows, and ends", async () => {
+  // Seed 1: m0 and m1 accepted connections from m2 but did not report its removal, so m2 requested pre-votes forever.
+  test("a member that was removed while down learns of its removal from a peer and exits", async () => {
     for (const seed of SEEDS) {
       const result = await run(seed, 12_000, [
         { ...faultDefaults, kind: "kill", at: 2_000, forMs: 7_500, target: 2 },
@@ -97,8 +105,8 @@ suite("found by the simulator", () => {
     }
   });
 
-  // The same, of one that was connected all the time, but to all others than the leader that removed it.
-  test("a member that never got the entry of its removal is told when the others have let go of it", async () => {
+  // As above, but the member stays up and is cut off only from the leader that removes it.
+  test("a member that never receives its removal entry learns of the removal from its peers and exits", async () => {
     for (const seed of SEEDS) {
       const cut = { ...faultDefaults, kind: "cutLink", at: 2_500, forMs: 12_000 } as const;
       const result = await run(seed, 14_500, [
@@ -111,8 +119,9 @@ suite("found by the simulator", () => {
     }
   });
 
-  // Seed 102: a change of a cluster of one to two is committed by both, and the second was let in by nobody before that.
-  test("the second voter joins, though only it can make its addition good, and its first start is late", async () => {
+  // Seed 102: growing from one voter to two needs both to commit the change, but the new voter was not admitted until
+  // it was committed.
+  test("a second voter joins although its addition needs its own acknowledgement and the first member crashes meanwhile", async () => {
     for (const seed of SEEDS) {
       const result = await run(
         seed,

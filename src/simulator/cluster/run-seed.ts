@@ -1,4 +1,4 @@
-/** One run of the simulator from a seed: a life with faults, coming to rest, and the verdict of all checkers. */
+/** Runs one simulation from a seed: a workload under faults, then the liveness check, then all history checkers. */
 
 import { isError } from "../../errors.ts";
 import { historyCheckers } from "./checkers/index.ts";
@@ -14,7 +14,7 @@ import { World } from "./world/world.ts";
 
 export interface SeedOptions extends PlanOptions {
   readonly seed: number;
-  /** Lines of the trace to keep; default: none. */
+  /** The number of trace lines to keep. Defaults to 0. */
   readonly keepLines?: number;
 }
 
@@ -22,17 +22,18 @@ export interface SeedResult {
   readonly seed: number;
   readonly plan: Plan;
   readonly failure: { readonly property: string; readonly message: string } | null;
-  /** Equal if and only if the runs were. */
+  /** Two runs have the same hash if and only if they were identical. */
   readonly traceHash: string;
   readonly trace: readonly string[];
   readonly virtualMs: number;
   readonly events: number;
   readonly calls: number;
+  /** The number of calls that returned a successful response. */
   readonly answered: number;
   readonly entries: number;
-  /** Faults that began, by kind. */
+  /** The number of faults that started, by kind. */
   readonly faults: ReadonlyMap<string, number>;
-  /** Rare paths that were reached, by name; 0: never. */
+  /** The coverage counters: how often each rare path was reached, by name. */
   readonly marks: ReadonlyMap<string, number>;
 }
 
@@ -40,7 +41,7 @@ export function runSeed(options: SeedOptions): Promise<SeedResult> {
   return runPlan(drawPlan(options.seed, options), options.keepLines ?? 0);
 }
 
-/** Runs a plan that may have been changed since it was drawn. */
+/** Runs a plan, which the caller may have modified after generating it from a seed. */
 export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
   const world = new World({ plan, keepLines, settle });
   const workload = new Workload(world);
@@ -60,7 +61,7 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
     }
     if (world.violation === null) await new Liveness(world, nemesis, workload).run(() => recipes?.checkLiveness());
     if (world.violation === null) recipes?.checkHistories();
-    // Recipes write by themselves, which plain checkers would call made up.
+    // Recipes make writes that are not recorded as calls, which the history checkers would report as violations.
     if (world.violation === null && recipes === null) checkHistory(world);
   } catch (error) {
     world.violated("no exception", isError(error) ? (error.stack ?? error.message) : String(error));
@@ -83,7 +84,7 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
   };
 }
 
-/** What clients saw, against what happened. */
+/** Checks the clients' history against the reference history, and reports the first violation. */
 function checkHistory(world: World): void {
   const { recorder, truth: reference } = world.observer;
   for (const checker of historyCheckers) {

@@ -1,9 +1,12 @@
 /**
- * Between two events of the simulated world everything that a process does takes no time: all promises settle. The one
- * place of the simulator that knows its host.
+ * Waits for all pending promise callbacks to run between two simulated events, so that computation takes no virtual
+ * time. This is the only part of the simulator that depends on the host's event loop.
  */
 
-/** Now and then the host's event loop gets its turn: it reports rejections that nobody handles, and messages of threads. */
+/**
+ * Every this many calls, `settle` yields to the event loop so that Node can report unhandled rejections and deliver
+ * worker thread messages.
+ */
 const YIELD_EVERY = 1_024;
 
 let calls = 0;
@@ -11,7 +14,8 @@ let calls = 0;
 export function settle(): Promise<void> {
   calls++;
   return new Promise((resolve) => {
-    // Node calls this when no promise has anything left to do; a third of the cost of a turn of the event loop.
+    // The `nextTick` callback runs once the microtask queue is empty, at a third of the cost of an event-loop
+    // iteration.
     if (calls % YIELD_EVERY === 0) setImmediate(resolve);
     else process.nextTick(resolve);
   });

@@ -1,20 +1,22 @@
 /**
- * Makes a failing run smaller: leaves out faults as long as the same property is still violated (delta debugging,
- * Zeller and Hildebrandt 2002).
+ * Shrinks a failing run by removing faults for as long as the same property is still violated (delta debugging, Zeller
+ * and Hildebrandt 2002).
  */
 import { drawPlan, faultCount } from "./plan/draw.ts";
 import { runSeed, type SeedOptions, type SeedResult } from "./run-seed.ts";
 
 export interface ShrinkResult {
-  /** What replays it: the seed with the faults that are needed. */
+  /** Options that reproduce the failure: the seed and the faults that are still needed. */
   readonly options: SeedOptions;
   readonly result: SeedResult;
-  /** Faults before. */
+  /** The number of faults before shrinking. */
   readonly faults: number;
   readonly runs: number;
 }
 
-/** @param spent asked before each run: true ends it with the smallest found so far */
+/**
+ * @param shouldStop called before each run; if it returns true, shrinking ends with the smallest failure found so far
+ */
 export async function shrink(
   failed: SeedResult,
   options: SeedOptions,

@@ -1,9 +1,9 @@
 /**
- * What happened, in order: a hash of everything always, and on request readable lines. Two runs of one seed are the same
- * if and only if their hashes are.
+ * Records the events of a run in order. Every event is hashed, and readable lines are kept on request. Two runs of a
+ * seed are identical if and only if their hashes are equal.
  */
 export class Trace {
-  /** Lines of the last events, if they are kept. */
+  /** The most recent events as text. Empty unless lines are kept. */
   readonly lines: string[] = [];
   readonly #keep: number;
   readonly #now: () => number;
@@ -11,29 +11,29 @@ export class Trace {
   #high = 0x01000193;
   #length = 0;
 
-  /** @param keep how many of the last lines are kept; 0: only the hash. */
+  /** @param keep the number of most recent lines to keep, or 0 to compute only the hash */
   constructor(now: () => number, keep: number) {
     this.#now = now;
     this.#keep = keep;
   }
 
-  /** Whether lines are wanted: what costs much to say need not be said without. */
+  /** True if lines are kept. Otherwise callers can skip building expensive descriptions. */
   get readable(): boolean {
     return this.#keep > 0;
   }
 
-  /** Events so far. */
+  /** The number of events recorded so far. */
   get length(): number {
     return this.#length;
   }
 
-  /** 64 bits in hexadecimal. */
+  /** The 64-bit hash in hexadecimal. */
   get hash(): string {
     const hex = (word: number): string => (word >>> 0).toString(16).padStart(8, "0");
     return hex(this.#high) + hex(this.#low);
   }
 
-  /** Something happened to `who`. */
+  /** Records an event of `actor`, such as a member or a client. */
   note(actor: string, message: string): void {
     this.#length++;
     this.#absorbNumber(this.#now() * 1_000);
@@ -42,14 +42,17 @@ export class Trace {
     if (this.#keep > 0) this.#addLine(actor, message);
   }
 
-  /** Bytes went somewhere. */
+  /** Adds transferred bytes to the hash, without adding a line. */
   bytes(bytes: Uint8Array): void {
     this.#length++;
     this.#absorbNumber(this.#now() * 1_000);
     for (let at = 0; at < bytes.length; at++) this.#absorb(bytes[at] as number);
   }
 
-  /** A line that explains what is in the hash in another form: it does not count, so that the hash is always the same. */
+  /**
+   * Adds a readable line for an event that was hashed in another form. The line is not hashed, so the hash does not
+   * depend on whether lines are kept.
+   */
   annotate(actor: string, message: () => string): void {
     if (this.#keep > 0) this.#addLine(actor, message());
   }
@@ -65,7 +68,7 @@ export class Trace {
     this.#absorb(Math.floor(whole / 2 ** 32));
   }
 
-  /** FNV-1a on two words that cross each other. */
+  /** A variant of FNV-1a on two 32-bit words, with the low word mixed into the high word. */
   #absorb(word: number): void {
     this.#low = Math.imul(this.#low ^ word, 0x01000193);
     this.#high = Math.imul(this.#high ^ word ^ (this.#low >>> 16), 0x85ebca6b);

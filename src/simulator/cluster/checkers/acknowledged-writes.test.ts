@@ -24,14 +24,14 @@ const REFUSED = { type: "refused", code: 8, message: "no space" } as const;
 const DONE = { type: "put", result: { prevKv: null } } as const;
 
 describe("acknowledged writes", () => {
-  it("are in the log of true histories", () => {
+  it("passes for valid random histories", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 200, unknown: 0.1 });
       assert.equal(acknowledgedWrites.check(history, reference)?.message, undefined, `seed ${seed}`);
     }
   });
 
-  it("are missed when the log loses one, or has one twice", () => {
+  it("fails if the log loses or duplicates a write", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 100, isRich: false });
       const at = seed % reference.changes.length;
@@ -48,7 +48,7 @@ describe("acknowledged writes", () => {
     }
   });
 
-  it("may be of unknown calls, each once, in any order", () => {
+  it("allows writes with unknown outcomes to take effect once each, in any order", () => {
     const h = new HistoryBuilder();
     const calls = [h.invoke(1, put("a", "#1#")), h.invoke(2, remove("a")), h.invoke(3, remove("a", { rangeEnd: "c" }))];
     for (const call of calls) h.timeOut(call);
@@ -59,7 +59,7 @@ describe("acknowledged writes", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("may be puts that keep the value of another call", () => {
+  it("allows puts with ignoreValue, which keep the value that another call wrote", () => {
     const h = new HistoryBuilder();
     h.run(1, put("a", "#1#"));
     h.run(1, put("a", "", { ignoreValue: true }));
@@ -67,7 +67,7 @@ describe("acknowledged writes", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("may be the end of a lease", () => {
+  it("allows a change caused by lease expiry", () => {
     const h = new HistoryBuilder();
     h.run(1, { type: "leaseGrant", id: 5n, ttl: 9 });
     h.run(1, put("a", "#2#", { lease: 5n }));
@@ -212,7 +212,7 @@ describe("acknowledged writes", () => {
     ],
   };
   for (const [name, [corrupt, message]] of Object.entries(invalidCases)) {
-    it(`finds ${name}`, () => {
+    it(`detects ${name}`, () => {
       const h = new HistoryBuilder();
       h.run(1, put("a", "#1#"));
       const reference = corrupt(h) ?? h.reference;
@@ -220,7 +220,7 @@ describe("acknowledged writes", () => {
     });
   }
 
-  it("leaves reads to others", () => {
+  it("ignores reads", () => {
     const h = new HistoryBuilder();
     h.fakeCall(1, read("a"), 77, { type: "range", result: { kvs: [], count: 9, more: false, keysOnly: false } });
     assert.equal(check(h), "fine");

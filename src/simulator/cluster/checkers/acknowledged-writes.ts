@@ -1,8 +1,11 @@
 /**
- * Every change in the log was made by exactly one call, by a lease that ended, or by nobody else: what was acknowledged
- * is in it once, at its revision, with exactly its effect; what was refused is not in it; what nobody knows the outcome
- * of is in it at most once. This is durability seen from outside, together with the integrity of the log (no entry is
- * applied twice, none is made up).
+ * Checks that every change in the log was caused by exactly one call or by the revocation of a lease:
+ *
+ * - An acknowledged write appears once, at its revision and with exactly its effect.
+ * - A rejected write does not appear.
+ * - A write with an unknown outcome appears at most once.
+ *
+ * This covers durability as clients observe it, and log integrity (no entry is applied twice or fabricated).
  */
 import type { Call, CommittedChange, History, HistoryChecker, ReferenceHistory, Violation } from "../history.ts";
 import { attribute, isEffect } from "./attribution.ts";
@@ -32,7 +35,7 @@ class WriteChecker {
   readonly #calls: readonly Call[];
   readonly #reference: ReferenceHistory;
   readonly #store: ReferenceStore;
-  /** Revisions and the acknowledged calls that made them. */
+  /** The acknowledged call that created each revision. */
   readonly #writers = new Map<number, Call>();
 
   constructor({ calls }: History, reference: ReferenceHistory) {
@@ -45,7 +48,7 @@ class WriteChecker {
     return this.#checkNumbering() ?? this.#checkAcknowledged() ?? this.#checkUnacknowledged();
   }
 
-  /** What this checker and others reckon from. */
+  /** Checks that revisions are consecutive and not empty, which this checker and others rely on. */
   #checkNumbering(): Violation | null {
     for (const [at, { revision, events }] of this.#reference.changes.entries()) {
       if (revision !== at + 2) return violation(NAME, `the log's change ${at} has revision ${revision}, not ${at + 2}`);
@@ -92,7 +95,10 @@ class WriteChecker {
     return null;
   }
 
-  /** Every other change was made by a lease's end or by a call without an answer, and by each of these only once. */
+  /**
+   * Checks that every other change comes from a lease revocation or from a call with an unknown outcome, and that no
+   * such call made two changes.
+   */
   #checkUnacknowledged(): Violation | null {
     const unattributed = this.#reference.changes.filter(
       ({ revision, revokedLease }) => revokedLease === null && !this.#writers.has(revision),
@@ -102,7 +108,10 @@ class WriteChecker {
     return orphan === undefined ? null : this.#reportOrphan(orphan, unattributed, assigned);
   }
 
-  /** Says who is in the log though it should not be, as far as the values tell. */
+  /**
+   * Reports a change that no call accounts for. Uses the call IDs in its values to name the call that should not be in
+   * the log.
+   */
   #reportOrphan(
     orphan: CommittedChange,
     unattributed: readonly CommittedChange[],

@@ -6,16 +6,16 @@ function assigned(options: readonly (readonly string[])[], right: readonly strin
   return assign(options, right, (fitting, one) => fitting.includes(one));
 }
 
-describe("an assignment", () => {
-  it("gives each a partner of its own", () => {
+describe("assign", () => {
+  it("matches each element with a distinct partner", () => {
     assert.deepEqual(assigned([["x"], ["y"]], ["y", "x"]), ["x", "y"]);
   });
 
-  it("moves those who have another choice", () => {
+  it("reassigns elements that have an alternative", () => {
     assert.deepEqual(assigned([["x", "y", "z"], ["x"], ["x", "y"]], ["x", "y", "z"]), ["z", "x", "y"]);
   });
 
-  it("leaves alone who fits nowhere, or whose partners are all needed", () => {
+  it("leaves an element unmatched if it has no candidates or all of them are needed by others", () => {
     assert.deepEqual(assigned([["x"], ["x"], []], ["x", "y"]), ["x", null, null]);
   });
 });

@@ -1,7 +1,7 @@
 /**
- * A matching of two sets in which as many as possible have a partner (H. W. Kuhn's augmenting paths).
+ * Computes a maximum bipartite matching with H. W. Kuhn's augmenting path algorithm.
  *
- * @returns the partner of each left one, or null
+ * @returns for each element of `left`, its match in `right`, or null if it is unmatched
  */
 export function assign<Left, Right>(
   left: readonly Left[],

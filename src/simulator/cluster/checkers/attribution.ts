@@ -1,4 +1,4 @@
-/** Which call made a change of the log, where no answer tells. */
+/** Attributes changes in the log to calls with unknown outcomes. */
 import type { Call, CommittedChange } from "../history.ts";
 import { assign } from "./assignment.ts";
 import { isKvRequest, isUnknown, visitOps } from "./client-calls.ts";
@@ -8,8 +8,8 @@ import { type KeyChange, possibleEffects } from "./kv-execution.ts";
 import type { ReferenceStore } from "./reference-store.ts";
 
 /**
- * A call of unknown outcome for each of some changes, no call for two: one that was invoked before the change, and would
- * have had exactly this effect at its revision. Null where there is none left.
+ * Returns a distinct call with an unknown outcome for each change, or null if no suitable call is left. The call must
+ * have been invoked before the change was committed, and must have exactly that effect at the change's revision.
  */
 export function attribute(
   changes: readonly CommittedChange[],
@@ -32,7 +32,7 @@ function couldMake({ request, invoked }: Call, change: CommittedChange, store: R
   return effects.some((effect) => isEffect(effect, change));
 }
 
-/** Whether changes are exactly those of a revision, one by one. */
+/** Returns true if `changes` match the events of the committed revision exactly and in order. */
 export function isEffect(changes: readonly KeyChange[], { events, revision }: CommittedChange): boolean {
   if (changes.length !== events.length) return false;
   return changes.every(({ key, kv }, at) => {

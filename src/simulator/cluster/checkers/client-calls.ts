@@ -1,4 +1,4 @@
-/** Kinds of calls, as checkers tell them apart. */
+/** Types and helpers that classify and inspect client calls for the checkers. */
 import type {
   Compare,
   KeyValue,
@@ -10,11 +10,11 @@ import type {
 } from "../../../shared/wire/kv.ts";
 import type { Call, ClientRequest, ClientResult, EventTime, Outcome } from "../history.ts";
 
-/** Requests to the keyspace itself. */
+/** Key-value requests, which excludes compaction and lease requests. */
 export type KvRequest = Extract<ClientRequest, { type: "range" | "put" | "deleteRange" | "txn" }>;
 export type KvResult = Extract<ClientResult, { type: "range" | "put" | "deleteRange" | "txn" }>;
 
-/** A call with an answer to go by. */
+/** A call that returned a response instead of an error. A transaction counts even if its comparisons failed. */
 export interface SuccessfulCall extends Call {
   readonly returned: EventTime;
   readonly outcome: Extract<Outcome, { type: "answered" }>;
@@ -29,7 +29,7 @@ export function isSuccessful(call: Call): call is SuccessfulCall {
   return call.outcome?.type === "answered" && call.returned !== null;
 }
 
-/** Whether nobody knows what became of it; one that is under way at the end is such a call, too. */
+/** Returns true if the outcome of the call is unknown, which includes a call still in flight when the run ends. */
 export function isUnknown(call: Call): boolean {
   return call.outcome === null || call.outcome.type === "unknown";
 }
@@ -46,7 +46,10 @@ export function isSuccessfulKv(call: Call): call is SuccessfulKvCall {
   return isSuccessful(call) && isKvRequest(call.request);
 }
 
-/** Read from what its member happens to have: a range, or a transaction of nothing but such ranges. */
+/**
+ * Returns true for a read served from a member's local state: a serializable range, or a transaction that contains only
+ * serializable ranges.
+ */
 export function isSerializable(request: ClientRequest): boolean {
   if (request.type === "range") return request.request.serializable;
   if (request.type !== "txn") return false;
@@ -54,14 +57,14 @@ export function isSerializable(request: ClientRequest): boolean {
   return ops.length > 0 && ops.every((op) => op.type === "range" && op.request.serializable);
 }
 
-/** Whether a request could change a key, whichever way its transactions go. */
+/** Returns true if any branch of the request contains a put or a delete. */
 export function mayWrite(request: ClientRequest): boolean {
   let found = false;
   if (isKvRequest(request)) visitOps(request, ({ type }) => (found ||= type !== "range"));
   return found;
 }
 
-/** Whether an answer says that something was changed, which took a revision of its own. */
+/** Returns true if the result shows that the call changed a key, and so created a new revision. */
 export function hasChanged(result: ClientResult): boolean {
   switch (result.type) {
     case "put":
@@ -86,7 +89,7 @@ function txnHasChanged({ responses }: TxnResult): boolean {
   });
 }
 
-/** All ranges that a request may ask for. */
+/** Returns all range requests in `request`, from every transaction branch. */
 export function rangesOf(request: ClientRequest): RangeRequest[] {
   const ranges: RangeRequest[] = [];
   if (!isKvRequest(request)) return ranges;
@@ -96,20 +99,23 @@ export function rangesOf(request: ClientRequest): RangeRequest[] {
   return ranges;
 }
 
-/** Whether a range tells every living key in it, as it is now. */
+/** Returns true if the request returns every key in its range at the current revision, with no limit or filter. */
 export function returnsAllKeys({ revision, limit, countOnly, ...filters }: RangeRequest): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = filters;
   const bounds = [minModRevision, maxModRevision, minCreateRevision, maxCreateRevision];
   return revision <= 0 && limit <= 0 && !countOnly && bounds.every((bound) => bound === 0);
 }
 
-/** An operation that was made, and what came back. */
+/** An executed operation and its response. */
 export type ExecutedOp =
   | (Extract<RequestOp, { type: "range" }> & { readonly response: Extract<ResponseOp, { type: "range" }> })
   | (Extract<RequestOp, { type: "put" }> & { readonly response: Extract<ResponseOp, { type: "put" }> })
   | (Extract<RequestOp, { type: "deleteRange" }> & { readonly response: Extract<ResponseOp, { type: "deleteRange" }> });
 
-/** The operations that an answered call made, those of inner transactions too; answers that do not fit are left out. */
+/**
+ * Returns the operations that a successful call executed, including those of nested transactions. Omits operations
+ * whose response is missing or has the wrong type.
+ */
 export function executedOps({ request, outcome }: SuccessfulKvCall): ExecutedOp[] {
   const { result, revision } = outcome;
   if (request.type === "txn") return result.type === "txn" ? executedInTxn(request.request, result.result) : [];
@@ -127,7 +133,7 @@ function executedInTxn(txn: TxnRequest, result: TxnResult): ExecutedOp[] {
   });
 }
 
-/** Visits all versions of keys that an answer tells, and whether with their values. */
+/** Visits every key-value pair in the response. `hasValue` is false for a keys-only read. */
 export function forEachKv(call: SuccessfulKvCall, visit: (kv: KeyValue, hasValue: boolean) => void): void {
   for (const op of executedOps(call)) {
     switch (op.type) {
@@ -146,7 +152,7 @@ export function forEachKv(call: SuccessfulKvCall, visit: (kv: KeyValue, hasValue
 
 type PlainOp = Exclude<RequestOp, { type: "txn" } | { type: "empty" }>;
 
-/** Visits all operations that a request may make, those of inner transactions and of both ways too. */
+/** Visits every operation that a request may execute, in both branches and in nested transactions. */
 export function visitOps(op: RequestOp, visit: (op: PlainOp) => void): void {
   if (op.type === "empty") return;
   if (op.type !== "txn") return visit(op);
@@ -154,7 +160,7 @@ export function visitOps(op: RequestOp, visit: (op: PlainOp) => void): void {
   for (const inner of op.request.failure) visitOps(inner, visit);
 }
 
-/** Visits all comparisons of a request, those of inner transactions too. */
+/** Visits every comparison of a request, including those of nested transactions. */
 export function visitCompares(op: RequestOp, visit: (compare: Compare) => void): void {
   if (op.type !== "txn") return;
   for (const compare of op.request.compare) visit(compare);

@@ -1,6 +1,4 @@
-/**
- * Reads of old revisions: they are answered until the revision is compacted, and refused from then on, and only then.
- */
+/** Checks reads at past revisions. They must succeed until the revision is compacted, and be rejected afterwards. */
 import { GrpcStatus } from "../../../errors.ts";
 import type { Call, ReferenceHistory, Violation } from "../history.ts";
 import { isRefused, isSerializable, isSuccessful, rangesOf } from "./client-calls.ts";
@@ -33,9 +31,13 @@ interface Problem {
   readonly calls: readonly Call[];
 }
 
-/** Whether all ways of a request were compacted before it was asked. */
+/**
+ * Reports a linearizable range read that succeeded although a compaction past its revision had returned before the read
+ * was invoked.
+ */
 function checkNotCompacted(call: Call, revisions: readonly number[], compactions: readonly Call[]): Problem | null {
-  // A serializable read's member may not know of the compaction yet, and a transaction may have gone another way.
+  // The member that serves a serializable read may not have applied the compaction yet, and a transaction may have
+  // taken the other branch.
   if (call.request.type !== "range" || isSerializable(call.request)) return null;
   const [revision = 0] = revisions;
   const compaction = compactions.find(
@@ -66,7 +68,7 @@ function checkRejectionJustified(
         other.invoked.order < end &&
         !isRefused(other),
     );
-    // A leader compacts by itself, too.
+    // The leader also compacts automatically.
     const wasCommitted = reference.compactions.some(
       ({ revision, committed }) => revision > oldest && committed.order < end,
     );

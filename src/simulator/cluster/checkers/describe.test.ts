@@ -4,8 +4,8 @@ import { alignedTable, callTable, requestText, violation } from "./describe.ts";
 import { HistoryBuilder } from "./testing/history-builder.ts";
 import { ALL_KEYS, compare, put, read, remove, txn } from "./testing/requests.ts";
 
-describe("narration", () => {
-  it("tells requests", () => {
+describe("formatting of counterexamples", () => {
+  it("formats each type of request", () => {
     const cases: [Parameters<typeof requestText>[0], string][] = [
       [put("a", "1", { lease: 5n, prevKv: true }), 'put "a"="1" lease 5 with prevKv'],
       [put("a", "", { ignoreValue: true, ignoreLease: true }), 'put "a"=(same) same lease'],
@@ -31,7 +31,7 @@ describe("narration", () => {
     for (const [request, text] of cases) assert.equal(requestText(request), text);
   });
 
-  it("tells calls in the order of their invocation, in columns", () => {
+  it("formats calls as an aligned table in invocation order", () => {
     const h = new HistoryBuilder();
     const first = h.run(1, put("a", "1"));
     const later = h.invoke(12, read("a"));
@@ -45,7 +45,7 @@ describe("narration", () => {
     ]);
   });
 
-  it("cuts what is too long", () => {
+  it("truncates long cells and long messages", () => {
     const [row] = alignedTable([["x".repeat(1_000)]]);
     assert.ok((row?.length ?? 0) < 200);
     const lines = Array.from({ length: 100 }, (_, at) => `line ${at}`);

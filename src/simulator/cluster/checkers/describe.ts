@@ -1,20 +1,20 @@
-/** Calls, answers and counter-examples as text that a person can follow. */
+/** Formats calls, responses and counterexamples as readable text. */
 import type { Compare, KeyValue, RequestOp, ResponseOp, TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
 import type { Call, ClientRequest, ClientResult, Outcome, Violation } from "../history.ts";
 import type { KeyRange } from "./key-range.ts";
 
-/** No violation is told in more lines. */
+/** The maximum number of lines in a violation message. */
 const MAX_LINES = 30;
-/** Characters of a column at most. */
+/** The maximum width of a column, in characters. */
 const MAX_COLUMN = 110;
 
-/** A violation from a sentence and the lines that explain it. */
+/** Builds a violation from a summary sentence and lines of detail. */
 export function violation(property: string, sentence: string, lines: readonly string[] = []): Violation {
   const kept = lines.length < MAX_LINES ? lines : [...lines.slice(0, MAX_LINES - 2), `(${lines.length} lines in all)`];
   return { property, message: [sentence, ...kept.map((line) => `  ${line}`)].join("\n") };
 }
 
-/** One line a call: when, who, what, and what came back; in the order of their invocations. */
+/** Formats calls as a table in invocation order, with the times, client, ID, request and outcome of each. */
 export function callTable(calls: readonly Call[]): string[] {
   const rows = [...calls]
     .sort((a, b) => a.invoked.order - b.invoked.order)
@@ -28,7 +28,7 @@ export function callTable(calls: readonly Call[]): string[] {
   return alignedTable([["ms", "", "call", "", ""], ...rows]);
 }
 
-/** Columns of equal width, which are cut when they grow too wide. */
+/** Pads cells so that the columns align, and truncates cells longer than `MAX_COLUMN`. */
 export function alignedTable(rows: readonly (readonly string[])[]): string[] {
   const truncated = rows.map((row) => row.map((cell) => truncate(cell, MAX_COLUMN)));
   const widths: number[] = [];
@@ -169,7 +169,7 @@ function txnResultText({ succeeded, responses }: TxnResult): string {
   return `${succeeded ? "succeeded" : "failed"}${inner === "" ? "" : ` (${inner})`}`;
 }
 
-/** `"a"="v"@5 (create 3, version 2)` */
+/** Formats a key-value pair, for example `"a"="v"@5 (create 3, version 2)`. */
 export function kvText({ key, value, modRevision, createRevision, version, lease }: KeyValue): string {
   const onLease = lease === 0n ? "" : `, lease ${lease}`;
   return `${quoted(key)}=${quoted(value)}@${modRevision} (create ${createRevision}, version ${version}${onLease})`;

@@ -1,4 +1,7 @@
-/** Revisions that calls without an answer, or ends of leases, may have taken: those that no change in an answer names. */
+/**
+ * The revisions that no successful write reports as its own. A call with an unknown outcome or a lease revocation may
+ * have created them.
+ */
 import type { Call } from "../history.ts";
 import { hasChanged, isSerializable, isSuccessful, type SuccessfulCall } from "./client-calls.ts";
 import { FIRST_REVISION } from "./reference-store.ts";
@@ -9,7 +12,7 @@ export class FreeRevisions {
   readonly #before = new Map<Call, number>();
 
   constructor(calls: readonly Call[]) {
-    // A renewal's header is what its member had before, a serializable read's what it happens to have.
+    // The header of a keep-alive or a serializable read carries the member's local revision, which may be stale.
     this.#ordered = calls
       .filter(isSuccessful)
       .filter(({ request }) => request.type !== "leaseKeepAlive" && !isSerializable(request));
@@ -26,7 +29,10 @@ export class FreeRevisions {
     this.#free = free;
   }
 
-  /** The newest revision that had been answered when a call was invoked: its own, if it made a change, is greater. */
+  /**
+   * Returns the highest revision returned to any client before `call` was invoked. If the call made a change, its
+   * revision is higher.
+   */
   before(call: Call): number {
     let before = this.#before.get(call);
     if (before === undefined) {
@@ -39,7 +45,7 @@ export class FreeRevisions {
     return before;
   }
 
-  /** The free ones after a revision, up to and with another. */
+  /** Returns the free revisions greater than `after` and less than or equal to `last`. */
   between(after: number, last: number): number[] {
     let low = 0;
     let high = this.#free.length;

@@ -1,6 +1,7 @@
 /**
- * What must be true of every history: pure functions from what clients saw, and what the log says, to a violation with
- * its explanation, or null. One property a file. They know nothing of the code under test but its messages' types.
+ * The checkers that every history must pass, one property per file. Each is a pure function that takes the clients'
+ * history and the reference history, and returns a violation or null. They depend on the code under test only for its
+ * message types.
  */
 import type { HistoryChecker } from "../history.ts";
 import { acknowledgedWrites } from "./acknowledged-writes.ts";

@@ -12,7 +12,7 @@ describe("key ranges", () => {
     [{ key: "c", rangeEnd: "a" }, []],
   ];
   for (const [range, inside] of cases) {
-    it(`[${JSON.stringify(range.key)}, ${JSON.stringify(range.rangeEnd)}) has its keys`, () => {
+    it(`isInRange selects the keys in [${JSON.stringify(range.key)}, ${JSON.stringify(range.rangeEnd)})`, () => {
       assert.deepEqual(
         keys.filter((key) => isInRange(key, range)),
         inside,
@@ -20,7 +20,7 @@ describe("key ranges", () => {
     });
   }
 
-  it("finds where a key would be", () => {
+  it("lowerBound returns the insertion index of a key", () => {
     assert.deepEqual(
       ["", "a", "aa", "c", "z"].map((key) => lowerBound(["a", "b", "c"], key)),
       [0, 0, 1, 2, 3],

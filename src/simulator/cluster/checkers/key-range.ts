@@ -1,7 +1,10 @@
-/** Intervals of keys as etcd's requests name them. */
+/** Key ranges as etcd requests specify them. */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 
-/** `rangeEnd` "": just `key`; "\0": all keys from `key` on; else up to but without it. */
+/**
+ * An empty `rangeEnd` selects only `key`, and "\0" selects all keys from `key` onwards. Any other value is an exclusive
+ * upper bound.
+ */
 export interface KeyRange {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
@@ -14,7 +17,7 @@ export function isInRange(key: ByteString, range: KeyRange): boolean {
   return key >= range.key && (range.rangeEnd === NO_END || key < range.rangeEnd);
 }
 
-/** Index of the first of some sorted keys that is not below `key`. */
+/** Returns the index of the first of the sorted `keys` that is not less than `key`. */
 export function lowerBound(keys: readonly ByteString[], key: ByteString): number {
   let low = 0;
   let high = keys.length;

@@ -1,4 +1,4 @@
-/** What a range finds among living keys, and how two findings differ. */
+/** Computes the expected result of a range request, and compares expected with actual results. */
 import {
   type ByteString,
   type KeyValue,
@@ -9,22 +9,25 @@ import {
 import { kvText, quoted } from "./describe.ts";
 import type { KeyRange } from "./key-range.ts";
 
-/** An answer that is not what it must be. */
+/** A difference between the actual and the expected response. */
 export interface Discrepancy {
   readonly text: string;
-  /** The keys that would have to be different for the answer to be right. */
+  /** The keys that would have to be different for the response to be correct. */
   readonly blamed: readonly KeyRange[];
 }
 
 const SORT_FIELDS = ["key", "version", "createRevision", "modRevision", "value"] as const;
 
-/** Answers a range from the living keys of its interval, in order of key: etcd's order of filters, limit and sorting. */
+/**
+ * Computes a range result from the live keys in the range, which must be sorted by key. Applies filters, limit and
+ * sorting in the same order as etcd.
+ */
 export function rangeResult(liveKvs: readonly KeyValue[], request: RangeRequest): RangeResult {
   const { limit, sortOrder, keysOnly, countOnly } = request;
   const count = liveKvs.length;
   if (countOnly) return { kvs: [], more: false, count, keysOnly };
   let kvs = liveKvs.filter((kv) => passesFilters(kv, request));
-  // Without an order the limit, plus one, comes before sorting by target.
+  // Without a sort order or filters, etcd truncates to limit + 1 keys before it sorts by the target.
   if (limit > 0 && sortOrder === SortOrder.none && !isFiltered(request)) kvs = kvs.slice(0, limit + 1);
   const field = SORT_FIELDS[request.sortTarget] ?? "key";
   const sign = sortOrder === SortOrder.descend ? -1 : 1;
@@ -52,7 +55,7 @@ function passesFilters({ modRevision, createRevision }: KeyValue, request: Range
   );
 }
 
-/** Compares a range's answer with what it should be. Values do not count where the request wants none. */
+/** Compares a range result with the expected result. Values are ignored for a keys-only request. */
 export function differenceOfRanges(
   expected: RangeResult,
   actual: RangeResult,
@@ -60,7 +63,7 @@ export function differenceOfRanges(
 ): Discrepancy | null {
   const difference = differenceOfLists(expected.kvs, actual.kvs, request, request.keysOnly);
   if (difference !== null) {
-    // What a limit leaves out, or a filter, depends on all keys.
+    // With a limit or a filter, the result depends on every key in the range.
     return request.limit > 0 || isFiltered(request) ? { ...difference, blamed: [request] } : difference;
   }
   if (expected.count !== actual.count) {
@@ -72,7 +75,7 @@ export function differenceOfRanges(
   return null;
 }
 
-/** Compares key-value pairs in their order. */
+/** Compares two lists of key-value pairs, including their order. */
 export function differenceOfLists(
   expected: readonly KeyValue[],
   actual: readonly KeyValue[],
@@ -97,7 +100,7 @@ export function differenceOfLists(
   return { text: texts.slice(0, 3).join("; "), blamed };
 }
 
-/** Says what is told of a key, and what it should be. */
+/** Describes the actual and the expected version of a key. */
 export function differenceText(key: ByteString, expected: KeyValue | null, actual: KeyValue | null): string {
   const actualText = actual === null ? `no ${quoted(key)}` : kvText(actual);
   const expectedText = expected === null ? `there was no ${quoted(key)}` : `it was ${kvText(expected)}`;

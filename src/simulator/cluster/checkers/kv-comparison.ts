@@ -1,15 +1,18 @@
-/** A transaction's comparisons, and which way it goes by them. */
+/** Evaluates the comparisons of a transaction to determine which branch it takes. */
 import { type Compare, CompareResult, CompareTarget, type KeyValue, type TxnRequest } from "../../../shared/wire/kv.ts";
 import type { StoreView } from "./store-view.ts";
 
-/** Whether a comparison holds for all keys in its range; null: the view does not cover them. */
+/** Returns whether the comparison holds for all keys in its range, or null if the view does not cover the range. */
 function holds(view: StoreView, compare: Compare): boolean | null {
   if (!view.covers(compare)) return null;
   const liveKvs = view.liveKvs(compare, null);
   return liveKvs.length === 0 ? holdsFor(null, compare) : liveKvs.every((kv) => holdsFor(kv, compare));
 }
 
-/** The ways that a transaction may go: more than one where the view does not cover what is compared. */
+/**
+ * Returns the possible values of `succeeded`. Both are possible if the result depends on keys that the view does not
+ * cover.
+ */
 export function possibleBranches(view: StoreView, { compare }: TxnRequest): boolean[] {
   const results = compare.map((one) => holds(view, one));
   if (results.includes(false)) return [false];
@@ -17,7 +20,7 @@ export function possibleBranches(view: StoreView, { compare }: TxnRequest): bool
 }
 
 function holdsFor(kv: KeyValue | null, compare: Compare): boolean {
-  // etcd: nothing holds for the value of a key that does not exist.
+  // As in etcd, a value comparison on a missing key is always false.
   if (kv === null && compare.target === CompareTarget.value) return false;
   const order = orderOf(kv, compare);
   switch (compare.result) {

@@ -16,7 +16,7 @@ import { ReferenceStore } from "./reference-store.ts";
 import type { StoreView } from "./store-view.ts";
 import { ALL_KEYS, compare, put, read, remove, txn, version } from "./testing/requests.ts";
 
-/** `a` and `b` at revisions 2 and 3, `c` of 4 deleted at 5. */
+/** `a`, `b` and `c` are put at revisions 2, 3 and 4, and `c` is deleted at 5. */
 const CHANGES: CommittedChange[] = [
   [version("a", "1", 2)],
   [version("b", "2", 3)],
@@ -55,18 +55,18 @@ function range(kvs: readonly ReturnType<typeof version>[], count = kvs.length, m
   return { type: "range", result: { kvs, count, more, keysOnly: false } };
 }
 
-describe("the execution of an answered call", () => {
+describe("executeSuccessful", () => {
   const a = version("a", "1", 2);
   const b = version("b", "2", 3);
 
-  it("takes a right answer", () => {
+  it("accepts correct responses", () => {
     assert.equal(textOf(read("a"), 5, range([a])), "right");
     assert.equal(textOf(read("c", { revision: 4 }), 5, range([version("c", "3", 4)])), "right");
     assert.equal(textOf(read("a", { ...ALL_KEYS, limit: 1 }), 5, range([a], 2, true)), "right");
     assert.equal(textOf(put("a", "9", { prevKv: true }), 6, { type: "put", result: { prevKv: a } }), "right");
   });
 
-  it("says what is wrong", () => {
+  it("describes the discrepancy in an incorrect response", () => {
     const cases: [KvRequest, number, ClientResult, RegExp][] = [
       [read("a"), 5, range([]), /got no "a", but it was "a"="1"@2/],
       [read("c"), 5, range([version("c", "3", 4)]), /but there was no "c"/],
@@ -86,7 +86,7 @@ describe("the execution of an answered call", () => {
     for (const [request, revision, result, text] of cases) assert.match(textOf(request, revision, result), text);
   });
 
-  it("judges transactions by their way and by inner headers", () => {
+  it("validates the branch that a transaction took and the revisions in its nested headers", () => {
     const request = txn([compare("a", "version", { version: 1 })], [put("x", "1"), read("x")], []);
     const responses = (revisions: readonly number[]): ResponseOp[] => [
       { type: "put", revision: revisions[0] ?? 0, result: { prevKv: null } },
@@ -106,7 +106,7 @@ describe("the execution of an answered call", () => {
     assert.match(textOf(request, 6, txnResult(true, responses([6, 6]).slice(1))), /it succeeded with these responses/);
   });
 
-  it("takes from the answer what the view does not cover", () => {
+  it("trusts the response for keys that the view does not cover", () => {
     const partial: StoreView = {
       liveKvs: (keyRange, revision) =>
         STORE.at(5)
@@ -138,7 +138,7 @@ describe("the execution of an answered call", () => {
   });
 });
 
-describe("the execution, beside a model of the keyspace", () => {
+describe("execution compared with the keyspace model", () => {
   const request: fc.Arbitrary<KvRequest> = fc.oneof(
     putRequest.map((put) => ({ type: "put" as const, request: { ...put, lease: 0n } })),
     deleteRangeRequest.map((remove) => ({ type: "deleteRange" as const, request: remove })),
@@ -146,7 +146,7 @@ describe("the execution, beside a model of the keyspace", () => {
     txnRequest(2).map((txn) => ({ type: "txn" as const, request: txn })),
   );
 
-  it("finds its answers right, makes the same changes, and refuses what it refuses", () => {
+  it("accepts the model's responses, makes the same changes and rejects the same puts", () => {
     fc.assert(
       fc.property(fc.array(request, { minLength: 1, maxLength: 25 }), (requests) => {
         const model = new Model();
@@ -183,7 +183,7 @@ describe("the execution, beside a model of the keyspace", () => {
   });
 });
 
-/** Null: refused. */
+/** Applies a request to the model. Returns null if the model rejects it. */
 function apply(model: Model, request: KvRequest): ClientResult | null {
   if (request.type === "range") {
     try {

@@ -1,8 +1,8 @@
 /**
- * etcd's puts, deletions, ranges and transactions, carried out on a view of a store: what they change, and whether what
- * was answered to them can be true. Written for the checkers alone, and knows nothing of the code under test.
+ * Executes etcd's puts, deletes, ranges and transactions against a view of a store, to compute their changes and
+ * validate their responses. This implementation is independent of the code under test.
  *
- * What the view does not cover is taken from the answer where there is one; without an answer all that could be is
+ * For keys that the view does not cover, the response is trusted. If there is no response, all possible effects are
  * returned.
  */
 import type {
@@ -30,16 +30,19 @@ import {
 import { possibleBranches } from "./kv-comparison.ts";
 import type { StoreView } from "./store-view.ts";
 
-/** A key as a call leaves it; null: deleted. Those that the view does not cover are not among them. */
+/**
+ * The state of a key after a call. `kv` is null if the key was deleted. Changes are recorded only for keys that the
+ * view covers.
+ */
 export interface KeyChange {
   readonly key: ByteString;
   readonly kv: KeyValue | null;
 }
 
 export interface Execution {
-  /** In the order of the operations. */
+  /** The changes in operation order. */
   readonly changes: readonly KeyChange[];
-  /** The first one found; null: the answer is right. */
+  /** The first discrepancy found, or null if the response is correct. */
   readonly discrepancy: Discrepancy | null;
 }
 
@@ -50,7 +53,9 @@ interface Plan {
 
 type PlannedOp = Exclude<RequestOp, { type: "txn" }> | { readonly type: "txn"; readonly plan: Plan };
 
-/** Carries out a call that was answered, which made its changes, if any, at the revision in its answer. */
+/**
+ * Executes a successful call and validates its response. Any changes are made at the revision in the response header.
+ */
 export function executeSuccessful(view: StoreView, { request, outcome }: SuccessfulKvCall): Execution {
   const { revision, result } = outcome;
   if (request.type !== result.type) {
@@ -70,7 +75,10 @@ export function executeSuccessful(view: StoreView, { request, outcome }: Success
   return execution;
 }
 
-/** All that a call without an answer could do at a revision; nothing, if it would have been refused. */
+/**
+ * Returns every list of changes that a call with an unknown outcome could make at `revision`. Omits executions that
+ * would be rejected.
+ */
 export function possibleEffects(view: StoreView, request: KvRequest, revision: number): (readonly KeyChange[])[] {
   const alternatives: readonly PlannedOp[] =
     request.type === "txn" ? possiblePlans(view, request.request).map((plan) => ({ type: "txn", plan })) : [request];
@@ -81,7 +89,10 @@ export function possibleEffects(view: StoreView, request: KvRequest, revision: n
   });
 }
 
-/** All comparisons, also those of inner transactions, are made on the store as it was before. */
+/**
+ * Returns the possible execution plans. All comparisons, including nested ones, are evaluated against the state before
+ * the transaction.
+ */
 function possiblePlans(view: StoreView, txn: TxnRequest): Plan[] {
   return possibleBranches(view, txn).flatMap((succeeded) => {
     let lists: PlannedOp[][] = [[]];
@@ -116,14 +127,14 @@ function comparesOf({ compare, success, failure }: TxnRequest): TxnRequest["comp
   return [...compare, ...inner];
 }
 
-/** One call under way. Without an answer, `null` stands for it. */
+/** Executes one call. The response arguments are null if the call has no response. */
 class Executor implements Execution {
   readonly changes: KeyChange[] = [];
   discrepancy: Discrepancy | null = null;
   readonly #view: StoreView;
   readonly #revision: number;
   readonly #revisionBefore: number;
-  /** What an inner header says: it moves on with the first change. */
+  /** The revision expected in the header of a nested response. It advances with the first change. */
   #headerRevision: number;
   readonly #changed = new Map<ByteString, KeyValue | null>();
 
@@ -182,7 +193,7 @@ class Executor implements Execution {
     this.#headerRevision = this.#revision;
     if (!this.#covers(key)) return;
     const range = { key, rangeEnd: "" };
-    // Asked of the store as it was before the whole transaction.
+    // The key must have existed before the transaction started.
     if ((request.ignoreValue || request.ignoreLease) && this.#view.liveKvs(range, null).length === 0) {
       const text = `a put that keeps the value or lease of ${quoted(key)} must be refused, because the key did not exist`;
       this.#report({ text, blamed: [range] });

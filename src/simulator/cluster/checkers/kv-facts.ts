@@ -1,7 +1,7 @@
 /**
- * What answers say of the versions there were, for looking ahead: an answer with a key-value pair of revision 57 says
- * that somebody wrote this at 57, whenever it was given. An order of the calls in which nobody does is wrong at 57
- * already, not only where the answer comes.
+ * A version of a key that some response revealed. The search uses facts to look ahead: if any response contains a
+ * key-value pair with revision 57, then some call wrote it at 57. An order in which no call does so can be rejected at
+ * revision 57, before the search reaches that response.
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { forEachKv, type SuccessfulKvCall } from "./client-calls.ts";
@@ -14,19 +14,19 @@ export interface Fact {
   readonly revision: number;
   readonly createRevision: number;
   readonly version: number;
-  /** Null: not told. */
+  /** Null if no response included the value. */
   readonly value: ByteString | null;
   readonly witness: SuccessfulKvCall;
 }
 
 export class KvFacts {
-  /** By the key's place, then in order of revision. */
+  /** The facts of each key, by the key's index in the scope, sorted by revision. */
   readonly #facts: readonly Fact[][];
   readonly #byRevision = new Map<number, Fact[]>();
-  /** The first two answers that contradict each other, and how; null: none do. */
+  /** The first pair of calls whose responses contradict each other, with a description, or null if there is none. */
   contradiction: { readonly calls: readonly SuccessfulKvCall[]; readonly text: string } | null = null;
 
-  /** Gathers what answered calls say of the keys in a scope. */
+  /** Collects the facts that the responses of `calls` reveal about the keys in `scope`. */
   constructor(calls: readonly SuccessfulKvCall[], scope: KvScope) {
     const found = scope.keys.map(() => new Map<number, Fact>());
     for (const call of calls) {
@@ -43,7 +43,7 @@ export class KvFacts {
     }
   }
 
-  /** A version says what it is, and when the key's life began. */
+  /** Records the facts that a key-value pair implies: this version, and version 1 at its create revision. */
   #add(seen: Map<number, Fact>, kv: KeyValue, hasValue: boolean, witness: SuccessfulKvCall): void {
     const { key, createRevision, modRevision, version } = kv;
     const value = hasValue ? kv.value : null;
@@ -61,7 +61,7 @@ export class KvFacts {
     if (known === undefined || known.value === null) seen.set(fact.revision, fact);
   }
 
-  /** The first version of the key at a place after a revision. */
+  /** Returns the first known version after `revision` of the key at `keyIndex`, or null if there is none. */
   next(keyIndex: number, revision: number): Fact | null {
     const facts = this.#facts[keyIndex] ?? [];
     let low = 0;
@@ -74,22 +74,25 @@ export class KvFacts {
     return facts[low] ?? null;
   }
 
-  /** What was written at a revision, as far as it was seen. */
+  /** Returns the versions that are known to have been written at `revision`. */
   at(revision: number): readonly Fact[] {
     return this.#byRevision.get(revision) ?? [];
   }
 }
 
-/** Why a key cannot be left like this at a revision, by what was seen of it later; null: it can. */
+/**
+ * Returns the reason why `next`, the next observed version of a key, rules out the state `kv` at `revision`. Returns
+ * null if it does not.
+ */
 export function refutation(kv: KeyValue | null, revision: number, next: Fact | null): string | null {
   if (next === null || next.createRevision > revision) return null;
-  // The next version that was seen is of the same life of the key.
+  // `next` was created by `revision`, so the key cannot have been deleted or recreated in between.
   if (kv !== null && kv.createRevision === next.createRevision && kv.version < next.version) return null;
   const left = kv === null ? "deleted" : `left as ${kvText(kv)}`;
   return `${quoted(next.key)} is ${left} at revision ${revision}, but ${factText(next)}`;
 }
 
-/** Whether a version is what was seen. */
+/** Returns true if `kv` matches the observed version. */
 export function matchesFact({ createRevision, version, value }: Fact, kv: KeyValue | null): boolean {
   if (kv === null) return false;
   return kv.createRevision === createRevision && kv.version === version && (value === null || kv.value === value);

@@ -1,28 +1,16 @@
 /**
- * etcd's keyspace as a model for the search for an order: what each call may find and leave behind.
+ * A model of etcd's keyspace for the linearizability search. It defines what each call may observe and change.
  *
- * An answer carries the store's revision, so it says where its call stands: after all with smaller ones, and a change
- * before the reads that saw it. A call without an answer, if it happened, has taken one of the revisions that no answer
- * names, after those that had been answered when it was invoked, and after the last call before that touched its keys:
+ * A response carries the store's revision, which fixes the position of its call: after all calls with lower revisions
+ * and, for a write, before the reads at the same revision. If a call with an unknown outcome took effect, it used a
+ * free revision, which is one that no successful write reports. That revision is higher than any returned before the
+ * call was invoked, and higher than that of the last preceding call that touched its keys:
  *
- *     answered    2  3  4     6  7  8        11
+ *     reported    2  3  4     6  7  8        11
  *     free                 5           9 10
- *                          ╰─ a put of "a" without an answer: at 5, 9 or 10, if nobody touches "a" in between
+ *                          ╰─ a put of "a" with an unknown outcome: at 5, 9 or 10, if no call touches "a" in between
  *
- * Nothing else is taken from a revision but its place. Whether it can be right is what is being searched.
- */
-/**
- * etcd's keyspace as a model for the search for an order: what each call may find and leave behind.
- *
- * An answer carries the store's revision, so it says where its call stands: after all with smaller ones, and a change
- * before the reads that saw it. A call without an answer, if it happened, has taken one of the revisions that no answer
- * names, after those that had been answered when it was invoked, and after the last call before that touched its keys:
- *
- *     answered    2  3  4     6  7  8        11
- *     free                 5           9 10
- *                       ╰─ put of "a" without an answer: at 5, 9 or 10, if nobody touches "a" in between
- *
- * Nothing else is taken from a revision but its place. Whether it can be right is what is being searched.
+ * Revisions are used only to position calls. The search determines whether the responses are correct in that order.
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { Call } from "../history.ts";
@@ -41,14 +29,14 @@ import type { StoreView } from "./store-view.ts";
 
 interface Version {
   readonly revision: number;
-  /** Id of the call that wrote it. */
+  /** The ID of the call that wrote this version. */
   readonly writerId: number;
-  /** Null: deleted. */
+  /** Null if the key was deleted. */
   readonly kv: KeyValue | null;
   readonly older: Version | null;
 }
 
-/** A call without an answer, and the revision it is taken to have. */
+/** A linked list of calls with unknown outcomes and the revisions assigned to them. */
 interface Assignment {
   readonly revision: number;
   readonly call: KvCall;
@@ -56,7 +44,7 @@ interface Assignment {
 }
 
 export interface KvState {
-  /** How many answered calls were made. */
+  /** The number of successful calls applied so far. */
   readonly successfulCount: number;
   /** The newest version of each key in the scope. */
   readonly newest: readonly (Version | null)[];
@@ -69,7 +57,7 @@ export class KvModel implements Model<KvState, KvCall> {
   readonly facts: KvFacts;
   readonly #scope: KvScope;
   readonly #profiles: KvProfiles;
-  /** Answered calls by their place. */
+  /** The successful calls in rank order. */
   readonly #ranked: readonly SuccessfulKvCall[];
   readonly #revisionHints: ReadonlyMap<Call, number>;
   readonly #freeRevisions: FreeRevisions;
@@ -78,8 +66,8 @@ export class KvModel implements Model<KvState, KvCall> {
 
   /**
    * @param all all calls of the history
-   * @param calls those that are to be ordered, with an answer or without
-   * @param revisions of calls without an answer, if these are to be tried only
+   * @param calls the calls to order, whether successful or with an unknown outcome
+   * @param revisions for a call with an unknown outcome that is listed here, the only revision to try
    */
   constructor(
     all: readonly Call[],
@@ -122,7 +110,10 @@ export class KvModel implements Model<KvState, KvCall> {
     return isSuccessfulKv(call) ? this.#stepSuccessful(state, call) : this.#stepUnknown(state, call);
   }
 
-  /** The newest versions and the revisions used up; all that was, if old revisions are read. */
+  /**
+   * Identifies a state by the newest version of each key and the assigned revisions. If any call reads a past revision,
+   * the call assigned to each revision is included too.
+   */
   key({ newest, assignments }: KvState): string {
     const used: string[] = [];
     for (let one = assignments; one !== null; one = one.before) {
@@ -155,14 +146,17 @@ export class KvModel implements Model<KvState, KvCall> {
     return accept({ successfulCount: state.successfulCount + 1, newest: written, assignments: state.assignments });
   }
 
-  /** Tries each revision that is free for the call. */
+  /** Tries a call with an unknown outcome at each free revision that it could have used. */
   #stepUnknown(state: KvState, call: KvCall): Step<KvState, KvCall> {
     const { after, last, blocked } = this.#window(state, call);
     const states: KvState[] = [];
     const spares: KvState[] = [];
     let conflict = blocked;
     let reason = `there is no free revision for it between ${after} and ${last + 1}`;
-    /** The last one tried, of those that nobody could tell from the next. */
+    /**
+     * The first revision of the current group of revisions that no request or response can distinguish. The rest of the
+     * group are spares.
+     */
     let groupStart = Number.POSITIVE_INFINITY;
     for (const revision of this.#candidates(call, after, last)) {
       const holder = callAssignedTo(state, revision);
@@ -182,12 +176,15 @@ export class KvModel implements Model<KvState, KvCall> {
     return { states, spares, conflict, reason };
   }
 
-  /** Revisions between which a call without an answer must be, and what else keeps it there. */
+  /**
+   * Returns the range of revisions that a call with an unknown outcome may use, and the parts of the state to blame
+   * where other such calls narrow it.
+   */
   #window(state: KvState, call: KvCall): { after: number; last: number; blocked: Parts } {
     const { touches } = this.#profiles.of(call);
     const first = Math.max(this.#freeRevisions.before(call), this.#lastTouched(state, touches));
     const next = this.#ranked[state.successfulCount];
-    // After the last answer, nothing could tell.
+    // After the last successful call, no response could reveal the effect, so the range is empty.
     const last = next === undefined ? first : isChange(next) ? next.outcome.revision - 1 : next.outcome.revision;
     let after = first;
     let blocked = 0n;
@@ -205,7 +202,7 @@ export class KvModel implements Model<KvState, KvCall> {
     return hint === undefined ? free : free.filter((revision) => revision === hint);
   }
 
-  /** What a call without an answer may leave behind at a revision. */
+  /** Returns the states that a call with an unknown outcome can produce at `revision`. */
   #stepUnknownAt(state: KvState, call: KvCall, revision: number): Step<KvState, KvCall> {
     const { depends } = this.#profiles.of(call);
     const missing = this.#checkMissingVersion(state, call, revision - 1);
@@ -233,7 +230,7 @@ export class KvModel implements Model<KvState, KvCall> {
     return refuse(depends, "it would change nothing");
   }
 
-  /** The revision of the last answered call that touched some parts. */
+  /** Returns the revision of the last applied successful call that touched any of `parts`. */
   #lastTouched({ successfulCount }: KvState, parts: Parts): number {
     for (let at = successfulCount - 1; at >= 0; at--) {
       const call = this.#ranked[at] as SuccessfulKvCall;
@@ -242,7 +239,10 @@ export class KvModel implements Model<KvState, KvCall> {
     return FIRST_REVISION;
   }
 
-  /** A version of a key that a call touches that was seen, but has not been written by a revision. */
+  /**
+   * Returns a rejection if a key that the call touches has an observed version at or below `upTo` that this order has
+   * not written. Otherwise returns null.
+   */
   #checkMissingVersion({ newest }: KvState, call: KvCall, upTo: number): Step<KvState, KvCall> | null {
     for (const at of this.#profiles.of(call).keyIndexes) {
       const fact = this.facts.next(at, newest[at]?.revision ?? 0);
@@ -252,7 +252,9 @@ export class KvModel implements Model<KvState, KvCall> {
     return null;
   }
 
-  /** The newest versions with some changes, unless what was seen of the keys later speaks against it. */
+  /**
+   * Returns the newest versions after applying `changes`, or a rejection if the changes contradict an observed version.
+   */
   #write(
     newest: readonly (Version | null)[],
     changes: readonly KeyChange[],

@@ -1,4 +1,4 @@
-/** What is known of calls to the keyspace before any order of them is tried. */
+/** Precomputes the properties of key-value calls that do not depend on their order. */
 import { assert } from "../../../errors.ts";
 import type { Call } from "../history.ts";
 import { hasChanged, isSuccessfulKv, type KvRequest, type SuccessfulKvCall } from "./client-calls.ts";
@@ -9,12 +9,12 @@ export type KvCall = Call & { readonly request: KvRequest };
 
 export interface KvProfile {
   readonly touches: Parts;
-  /** Nothing for an answered call that says so. */
+  /** The keys that the call may change. Empty if its response shows that it changed nothing. */
   readonly changes: Parts;
   readonly depends: Parts;
-  /** The keys it touches, as places. */
+  /** The scope indexes of the keys in `touches`. */
   readonly keyIndexes: readonly number[];
-  /** Place among the calls whose revision is known; -1: it is not. */
+  /** The position of the call among the calls with a known revision, or -1 if its revision is unknown. */
   readonly rank: number;
 }
 
@@ -26,11 +26,14 @@ interface PositionedCall {
 }
 
 export class KvProfiles {
-  /** Answered calls in the only order that their revisions allow: reads of one revision may stand as they were invoked. */
+  /**
+   * The successful calls in the order that their revisions require. Reads at the same revision follow its write, in
+   * invocation order.
+   */
   readonly ranked: readonly SuccessfulKvCall[];
   readonly #profiles = new Map<KvCall, KvProfile>();
 
-  /** @param revisions of calls without an answer, where they are known */
+  /** @param revisions the revisions of calls with unknown outcomes, where they are known */
   constructor(calls: readonly KvCall[], scope: KvScope, revisions: ReadonlyMap<Call, number>) {
     const positioned = calls
       .flatMap((call): PositionedCall[] => {
@@ -54,14 +57,14 @@ export class KvProfiles {
   }
 }
 
-/** Whether an answered call says that it changed something. */
+/** Returns true if the response shows that the call changed a key. */
 export function isChange(call: SuccessfulKvCall): boolean {
   return hasChanged(call.outcome.result);
 }
 
 function profile(call: KvCall, scope: KvScope, rank: number): KvProfile {
   const { reads, changes, depends } = scope.footprint(call.request);
-  // What a call without an answer read, nobody saw.
+  // The reads of a call with an unknown outcome were never observed, so they do not count.
   const touches = changes | depends | (isSuccessfulKv(call) ? reads : 0n);
   const changed = isSuccessfulKv(call) && !isChange(call) ? 0n : changes;
   return { touches, changes: changed, depends, keyIndexes: setBitIndexes(touches), rank };

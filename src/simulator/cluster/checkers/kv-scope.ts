@@ -1,6 +1,6 @@
 /**
- * The keys that calls alone change, numbered in order. Keys on leases are left out: they end without a call, at a
- * revision that no answer tells.
+ * The keys that the linearizability check covers, sorted and indexed. Keys attached to leases are excluded, because
+ * lease expiry deletes them without a call, at a revision that no response reports.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Call } from "../history.ts";
@@ -8,11 +8,11 @@ import { forEachKv, isKvRequest, isSuccessfulKv, type KvRequest, visitCompares, 
 import { isInRange, type KeyRange, lowerBound } from "./key-range.ts";
 import type { Parts } from "./linearization-search.ts";
 
-/** Keys that begin like this are on leases, as are all that were ever put on one. */
+/** Keys with this prefix are treated as leased, as is every key that any call puts with a lease. */
 const LEASE_PREFIX = "lease/";
 
 export class KvScope {
-  /** In order; a key's place is its part of the state. */
+  /** The keys in sorted order. The index of a key is its bit in `Parts`. */
   readonly keys: readonly ByteString[];
   readonly #indexes = new Map<ByteString, number>();
   readonly #leased: readonly ByteString[];
@@ -37,18 +37,18 @@ export class KvScope {
     this.#masksBelow = Array.from({ length: this.keys.length + 1 }, (_, index) => (1n << BigInt(index)) - 1n);
   }
 
-  /** Whether there is no key on a lease in a range. */
+  /** Returns true if the range contains no leased key. */
   covers(range: KeyRange): boolean {
     const first = this.#leased[lowerBound(this.#leased, range.key)];
     return first === undefined || !isInRange(first, range);
   }
 
-  /** -1: not in the scope. */
+  /** Returns the index of `key`, or -1 if it is not in the scope. */
   indexOf(key: ByteString): number {
     return this.#indexes.get(key) ?? -1;
   }
 
-  /** Places of the first key in a range, and behind the last. */
+  /** Returns the indexes of the keys in `range`, as the half-open interval [from, to). */
   indexRange(range: KeyRange): { from: number; to: number } {
     if (range.rangeEnd === "") {
       const index = this.indexOf(range.key);
@@ -59,7 +59,7 @@ export class KvScope {
     return { from, to: Math.max(from, lowerBound(this.keys, range.rangeEnd)) };
   }
 
-  /** All keys in some ranges. */
+  /** Returns the bit mask of all keys in `ranges`. */
   parts(ranges: readonly KeyRange[]): Parts {
     let parts = 0n;
     for (const range of ranges) parts |= this.#parts(range);
@@ -71,12 +71,12 @@ export class KvScope {
     return from === to ? 0n : this.#below(to) ^ this.#below(from);
   }
 
-  /** All places before one. */
+  /** Returns the bit mask of all indexes below `index`. */
   #below(index: number): Parts {
     return this.#masksBelow[index] ?? 0n;
   }
 
-  /** The keys that a request has to do with. */
+  /** Returns the keys that a request may read, change or compare. */
   footprint(request: KvRequest): Footprint {
     let reads = 0n;
     let changes = 0n;
@@ -97,13 +97,13 @@ export class KvScope {
   }
 }
 
-/** Keys of a scope, whichever way a request goes. */
+/** The keys in a scope that a request may access, in any transaction branch. */
 export interface Footprint {
-  /** What its ranges look at. */
+  /** The keys that its range operations read. */
   readonly reads: Parts;
   readonly changes: Parts;
-  /** What its comparisons look at: these decide which way it goes. */
+  /** The keys that its comparisons read, which determine the branch it takes. */
   readonly depends: Parts;
-  /** It has nothing to do with keys on leases. */
+  /** True if the request involves no leased key. */
   readonly isWithinScope: boolean;
 }

@@ -1,6 +1,6 @@
 /**
- * Keys on leases, as reads saw them: once a lease has ended, or once its key was seen to be gone, nobody sees that life
- * of the key again.
+ * Checks reads of leased keys. Once a lease has been revoked, or a read has found its key missing, no later read may
+ * return that key unless it was created again.
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { History, ReferenceHistory, Violation } from "../history.ts";
@@ -9,7 +9,7 @@ import { callTable, callText, kvText, quoted, violation } from "./describe.ts";
 import { isInRange } from "./key-range.ts";
 import type { LeaseTerms } from "./lease-terms.ts";
 
-/** A read of the present, and what it found of a key. */
+/** The state of a key as observed by a read of the current revision. `kv` is null if the key was missing. */
 interface KeyObservation {
   readonly call: SuccessfulKvCall;
   readonly key: ByteString;
@@ -49,7 +49,10 @@ export function checkLeaseReads(
   return null;
 }
 
-/** What a call saw of the keys that ever were on a lease. */
+/**
+ * Returns the keys that a call's reads of the current revision returned, and the keys in `leased` that they showed to
+ * be missing.
+ */
 function observationsOf(call: SuccessfulKvCall, leased: ReadonlySet<ByteString>): KeyObservation[] {
   return executedOps(call).flatMap((op): KeyObservation[] => {
     if (op.type !== "range" || op.request.revision > 0) return [];
@@ -78,7 +81,9 @@ function checkReadAfterRevocation(
   return `the revocation of lease ${kv.lease} had been committed before, at ${revoked.at} ms`;
 }
 
-/** Whether one call saw a key gone, in a state after the version that the other saw, and before that was asked for. */
+/**
+ * Returns true if `absent` found the key missing at or after `modRevision`, and returned before `present` was invoked.
+ */
 function wasAbsentBefore(absent: SuccessfulKvCall, present: SuccessfulKvCall, { modRevision }: KeyValue): boolean {
   return absent.returned.order < present.invoked.order && absent.outcome.revision >= modRevision;
 }

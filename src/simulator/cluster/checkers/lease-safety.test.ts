@@ -18,7 +18,7 @@ const TTL = 10;
 const RENEWED: ClientResult = { type: "leaseKeepAlive", ttl: TTL };
 const X = version("x", "1", 2, { lease: 7n });
 
-/** Lease 7 with `x` (at 2) and `y` (at 3) on it, and `z` (at 4) on none. The grant is at about 2 ms. */
+/** Grants lease 7 at about 2 ms, attaches `x` and `y` to it at revisions 2 and 3, and puts `z` without a lease at 4. */
 function withLease(): HistoryBuilder {
   const h = new HistoryBuilder();
   h.run(1, { type: "leaseGrant", id: 7n, ttl: TTL });
@@ -29,7 +29,7 @@ function withLease(): HistoryBuilder {
 }
 
 describe("lease safety", () => {
-  it("holds in true histories", () => {
+  it("passes for valid random histories", () => {
     let ended = 0;
     for (let seed = 1; seed <= 30; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 600, clients: 4 });
@@ -265,7 +265,7 @@ describe("lease safety", () => {
     });
   }
 
-  it("finds an expiry moved before its time", () => {
+  it("detects an expiry that is moved before the deadline in a random history", () => {
     let moved = 0;
     for (let seed = 1; seed <= 50; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 600, clients: 4 });

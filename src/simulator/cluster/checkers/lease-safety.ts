@@ -1,10 +1,10 @@
 /**
- * What a lease promises: it does not end before its time, what was renewed lives on, and its keys end with it, all at
- * once and for good.
+ * Checks the lease guarantees: a lease does not expire early, a renewal extends it, and its keys are deleted with it,
+ * atomically and permanently.
  *
- * Time is true time. A member's clock may run faster than it by the history's drift, so a lease of `ttl` seconds lives
- * `ttl * (1 - drift)` true seconds at least, from the moment its last renewal was asked for. There is no promise that it
- * ends soon after: a cluster without a leader keeps all leases.
+ * Times are virtual time without drift. A member's clock may run fast by the history's drift, so a lease of `ttl`
+ * seconds lasts at least `ttl * (1 - drift)` seconds from the invocation of its last renewal. There is no guarantee
+ * that it expires soon afterwards, because a cluster without a leader keeps all its leases.
  */
 import type { LeaseId } from "../../../shared/wire/kv.ts";
 import type { CommittedLease, History, HistoryChecker, ReferenceHistory, Violation } from "../history.ts";
@@ -14,7 +14,7 @@ import { checkLeaseReads } from "./lease-reads.ts";
 import { Attachments, LeaseTerms } from "./lease-terms.ts";
 
 const NAME = "lease safety";
-/** Milliseconds that fractions may lose in a clock's arithmetic. */
+/** Tolerance for rounding errors in clock arithmetic. */
 const ROUNDING_MS = 0.001;
 
 export const leaseSafety: HistoryChecker = {
@@ -31,7 +31,10 @@ export const leaseSafety: HistoryChecker = {
   },
 };
 
-/** A lease takes exactly its keys along, in one revision, and none is put on it before its grant or after its end. */
+/**
+ * Checks that revoking a lease deletes exactly its keys, in one revision, and that no key is attached before the grant
+ * or after the revocation.
+ */
 function checkAttachedKeys(reference: ReferenceHistory, terms: LeaseTerms): Violation | null {
   const attachments = new Attachments();
   const revocations = new Map<number, LeaseId[]>();
@@ -86,7 +89,7 @@ function checkAttachedKeys(reference: ReferenceHistory, terms: LeaseTerms): Viol
   return null;
 }
 
-/** Grants, revocations and renewals that were acknowledged are true. */
+/** Checks that acknowledged grants, revocations and renewals agree with the reference history. */
 function checkResponses({ calls }: History, terms: LeaseTerms): Violation | null {
   for (const call of calls) {
     if (!isSuccessful(call)) continue;
@@ -123,7 +126,7 @@ function checkResponse({ request, outcome, invoked, returned }: SuccessfulCall, 
   return null;
 }
 
-/** No lease expires while its holder may count on it. */
+/** Checks that no lease expires before its TTL has elapsed since its grant or last acknowledged renewal. */
 function checkNotEarly(history: History, reference: ReferenceHistory): Violation | null {
   for (const lease of reference.leases) {
     const { revoked } = lease;
@@ -140,7 +143,7 @@ function checkNotEarly(history: History, reference: ReferenceHistory): Violation
   return null;
 }
 
-/** Whether a client may have ended the lease. */
+/** Returns true if a client's revoke call may have revoked the lease. */
 function revokedByClient({ calls }: History, { id, granted }: CommittedLease, end: number): boolean {
   return calls.some(
     (call) =>
@@ -152,7 +155,7 @@ function revokedByClient({ calls }: History, { id, granted }: CommittedLease, en
   );
 }
 
-/** The renewal that was asked for last before the end, of those that were promised time. */
+/** Returns the last renewal invoked before `end` that returned a positive TTL, or null if there is none. */
 function lastRenewal({ calls }: History, { id, granted }: CommittedLease, end: number): SuccessfulCall | null {
   let last: SuccessfulCall | null = null;
   for (const call of calls) {

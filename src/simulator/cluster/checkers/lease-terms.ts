@@ -1,8 +1,8 @@
-/** The leases there truly were, and which keys hung on each when it ended. */
+/** Tracks the leases in the reference history and the keys attached to them. */
 import type { ByteString, LeaseId, WatchEvent } from "../../../shared/wire/kv.ts";
 import type { CommittedChange, CommittedLease, EventTime, ReferenceHistory } from "../history.ts";
 
-/** From a grant to the revocation; an id may be granted again later. */
+/** The terms of each lease ID. A term lasts from a grant to its revocation, and an ID can be granted again later. */
 export class LeaseTerms {
   readonly #terms = new Map<LeaseId, CommittedLease[]>();
 
@@ -19,18 +19,18 @@ export class LeaseTerms {
     return this.#terms.get(id) ?? [];
   }
 
-  /** The one that had been granted last by a moment. */
+  /** Returns the last term of `id` that was granted at or before the given time, or null if there is none. */
   at(id: LeaseId, { order }: EventTime): CommittedLease | null {
     return this.of(id).findLast(({ granted }) => granted.order <= order) ?? null;
   }
 
-  /** The one whose end a revision is. */
+  /** Returns the term of `id` that was revoked at `revision`, or null if there is none. */
   endedAt(id: LeaseId, revision: number): CommittedLease | null {
     return this.of(id).find(({ revokedRevision }) => revokedRevision === revision) ?? null;
   }
 }
 
-/** Keys on leases, change by change. */
+/** Tracks which lease each key is attached to as events are applied. */
 export class Attachments {
   readonly #leaseOf = new Map<ByteString, LeaseId>();
 
@@ -39,7 +39,7 @@ export class Attachments {
     else this.#leaseOf.delete(kv.key);
   }
 
-  /** In order. */
+  /** Returns the keys attached to lease `id`, sorted. */
   keysOn(id: LeaseId): ByteString[] {
     return [...this.#leaseOf]
       .filter(([, lease]) => lease === id)
@@ -47,7 +47,10 @@ export class Attachments {
       .sort();
   }
 
-  /** Keys that the end of a lease left behind, or took along though they were not on it. */
+  /**
+   * For a lease revocation, returns the attached keys that it did not delete (`left`), and the keys that it wrote, or
+   * deleted although they were not attached (`taken`).
+   */
   wronglyDeleted({ events, revokedLease }: CommittedChange): { left: ByteString[]; taken: ByteString[] } {
     if (revokedLease === null) return { left: [], taken: [] };
     const keys = this.keysOn(revokedLease);

@@ -14,7 +14,7 @@ import { responseMutations, subtleMutations } from "./testing/mutations.ts";
 import { type RandomHistory, randomHistory } from "./testing/random-history.ts";
 import { ALL_KEYS, compare, put, read, remove, txn, version } from "./testing/requests.ts";
 
-/** Each is checked by trying all orders, too. */
+/** The number of small histories whose verdict is compared with an exhaustive search. */
 const SMALL_HISTORIES = 1_500;
 
 function check(builder: HistoryBuilder): string {
@@ -27,10 +27,10 @@ function range(kvs: readonly ReturnType<typeof version>[]): ClientResult {
   return { type: "range", result: { kvs, count: kvs.length, more: false, keysOnly: false } };
 }
 
-describe("linearizability: histories that are", () => {
-  it("an empty one", () => assert.equal(check(new HistoryBuilder()), "fine"));
+describe("linearizability: valid histories", () => {
+  it("accepts an empty history", () => assert.equal(check(new HistoryBuilder()), "fine"));
 
-  it("calls one after the other", () => {
+  it("accepts sequential calls", () => {
     const h = new HistoryBuilder();
     h.run(1, put("a", "1"));
     h.run(2, read("a"));
@@ -41,7 +41,7 @@ describe("linearizability: histories that are", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("concurrent ones, whichever came first", () => {
+  it("accepts concurrent calls that take effect in any order", () => {
     for (const order of [
       [0, 1, 2],
       [2, 0, 1],
@@ -55,7 +55,7 @@ describe("linearizability: histories that are", () => {
     }
   });
 
-  it("unknown outcomes that happened late, or never", () => {
+  it("accepts calls with unknown outcomes that take effect late or never", () => {
     const h = new HistoryBuilder();
     h.run(1, put("a", "1"));
     const late = h.invoke(2, remove("a"));
@@ -68,7 +68,7 @@ describe("linearizability: histories that are", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("an unknown write that nobody saw, but that the next one counted", () => {
+  it("accepts a write with an unknown outcome that shows only in the key's later version number", () => {
     const h = new HistoryBuilder();
     h.run(1, put("a", "1"));
     const unseen = h.invoke(2, put("a", "2"));
@@ -81,7 +81,7 @@ describe("linearizability: histories that are", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("unknown transactions that depend on each other", () => {
+  it("accepts a transaction that depends on another write when both outcomes are unknown", () => {
     const h = new HistoryBuilder();
     h.run(1, put("a", "1"));
     const [first, second] = [
@@ -96,7 +96,7 @@ describe("linearizability: histories that are", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("keys on leases that vanish, and what a call says of them beside others", () => {
+  it("accepts the expiry of leased keys, and calls that access both leased and other keys", () => {
     const h = new HistoryBuilder();
     h.run(1, { type: "leaseGrant", id: 7n, ttl: 5 });
     h.run(1, put("lease/x", "1", { lease: 7n }));
@@ -111,7 +111,7 @@ describe("linearizability: histories that are", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("calls still under way at the end", () => {
+  it("accepts calls that are still in flight at the end", () => {
     const h = new HistoryBuilder();
     h.perform(h.invoke(1, put("a", "1")));
     h.invoke(2, put("a", "2"));
@@ -119,14 +119,14 @@ describe("linearizability: histories that are", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("serializable reads of anything", () => {
+  it("ignores serializable reads", () => {
     const h = new HistoryBuilder();
     h.fakeCall(1, read("a", { serializable: true }), 99, range([version("a", "?", 98)]));
     assert.equal(check(h), "fine");
   });
 });
 
-describe("linearizability: histories that are not", () => {
+describe("linearizability: detects violations", () => {
   function withPuts(): HistoryBuilder {
     const h = new HistoryBuilder();
     h.run(1, put("a", "1"));
@@ -276,7 +276,7 @@ describe("linearizability: histories that are not", () => {
     });
   }
 
-  it("takes a refusal for a compaction that may have happened", () => {
+  it("a compaction with an unknown outcome justifies rejecting only reads below its revision", () => {
     const h = withPuts();
     h.timeOut(h.invoke(1, { type: "compact", revision: 3 }));
     const refusal = {
@@ -290,7 +290,7 @@ describe("linearizability: histories that are not", () => {
     assert.match(check(h), /no compaction went past/);
   });
 
-  it("tells the calls around it and why no order will do", () => {
+  it("the counterexample shows the related calls and why each order fails", () => {
     const h = withPuts();
     for (let n = 0; n < 50; n++) h.run(3, put(`other${n}`, "x"));
     h.timeOut(h.invoke(2, put("a", "lost")));
@@ -309,8 +309,8 @@ describe("linearizability: histories that are not", () => {
   });
 });
 
-describe("linearizability, by chance", () => {
-  it("finds an order of histories that have one", () => {
+describe("linearizability: random histories", () => {
+  it("accepts valid histories", () => {
     for (let seed = 1; seed <= 60; seed++) {
       const { history, reference } = randomHistory({
         seed,
@@ -322,14 +322,14 @@ describe("linearizability, by chance", () => {
     }
   });
 
-  it("takes the log's word for what hundreds of calls without an answer have done, if that is right", () => {
+  it("uses the log's order to accept histories with hundreds of unknown outcomes", () => {
     for (let seed = 1; seed <= 5; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 1_500, keys: 4, unknown: 0.4 });
       assert.equal(linearizability.check(history, reference)?.message, undefined, `seed ${seed}`);
     }
   });
 
-  it("finds one thing that was changed in them", () => {
+  it("detects a single mutation of a valid history", () => {
     for (const [name, mutate] of Object.entries(responseMutations)) {
       let found = 0;
       for (let seed = 1; seed <= 15; seed++) {
@@ -344,7 +344,7 @@ describe("linearizability, by chance", () => {
     }
   });
 
-  it("says what trying all orders says", () => {
+  it("agrees with an exhaustive search", () => {
     const counts = { yes: 0, no: 0 };
     for (let seed = 1; seed <= SMALL_HISTORIES; seed++) {
       const random = new SeededRandom(seed);
@@ -359,7 +359,7 @@ describe("linearizability, by chance", () => {
       const { history, reference } = mutateRandomly(original, random);
       const expected = existsOrder(history.calls);
       counts[expected ? "yes" : "no"] += 1;
-      // Without a log to take hints from, too: then all is left to the search.
+      // Also check with an empty log, which gives no hints and so exercises the full search.
       for (const log of [reference, { ...reference, changes: [] }]) {
         const violation = linearizability.check(history, log);
         assert.equal(violation === null, expected, `seed ${seed}: ${violation?.message}`);
@@ -368,7 +368,7 @@ describe("linearizability, by chance", () => {
     assert.ok(counts.yes > 500 && counts.no > 150, JSON.stringify(counts));
   });
 
-  it("takes little more steps than there are calls", () => {
+  it("needs at most twice as many steps as there are calls", () => {
     const { calls } = randomHistory({ seed: 6, calls: 3_000 }).history;
     const scope = new KvScope(calls);
     const ordered = calls.filter(
@@ -387,7 +387,7 @@ describe("linearizability, by chance", () => {
   });
 });
 
-/** By none, one or several mutations. */
+/** Applies zero to five random mutations. */
 function mutateRandomly(original: RandomHistory, random: SeededRandom): RandomHistory {
   const mutations = [...Object.values(responseMutations), ...subtleMutations];
   let history = original;

@@ -1,7 +1,7 @@
 /**
- * Is there one order of all calls, true to real time, in which etcd's keyspace would have answered each as it was
- * answered? Serializable reads are not part of this (`session-guarantees.ts`), nor are keys on leases, which end without
- * a call (`lease-safety.ts`): what is told of those is passed over.
+ * Checks that the calls have a total order, consistent with real time, in which etcd's keyspace would return every
+ * observed response. Serializable reads are excluded (see `session-guarantees.ts`). So are leased keys, which can be
+ * deleted without a call (see `lease-safety.ts`); responses are not checked for those keys.
  */
 import type { Call, HistoryChecker, ReferenceHistory, Violation } from "../history.ts";
 import { attribute } from "./attribution.ts";
@@ -15,9 +15,12 @@ import { type Attempt, findLinearization } from "./linearization-search.ts";
 import { FIRST_REVISION, ReferenceStore } from "./reference-store.ts";
 
 const NAME = "linearizability";
-/** Steps of the search before it gives up, a second or two: to rule out all orders of many calls may take any number. */
+/**
+ * The search gives up after this many steps, which take a second or two. Ruling out every order of many calls can take
+ * arbitrarily long.
+ */
 const MAX_STEPS = 50_000;
-/** Calls and orders told in a counter-example. */
+/** The maximum numbers of calls and orders shown in a counterexample. */
 const MAX_CALLS = 14;
 const MAX_ORDERS = 10;
 
@@ -30,8 +33,8 @@ export const linearizability: HistoryChecker = {
 };
 
 /**
- * Tries the order of the log first: who made which of its changes is taken from there as a hint, and the model has the
- * last word. Only if that order is wrong, all others are searched for one that is right.
+ * Tries the order of the log first. The log only suggests which call made each change, and the model still validates
+ * that order. All other orders are searched only if it fails.
  */
 function checkOrder(all: readonly Call[], reference: ReferenceHistory): Violation | null {
   const scope = new KvScope(all);
@@ -69,7 +72,10 @@ function checkOrder(all: readonly Call[], reference: ReferenceHistory): Violatio
   return counterExample(hinted, conclusion, logOrderVerdict.order, logOrderVerdict.attempts);
 }
 
-/** What calls without an answer have made, as it seems, before the last answer that could tell. */
+/**
+ * Returns the revisions that the log suggests for calls with unknown outcomes, up to the highest revision in any
+ * response.
+ */
 function revisionsInLog(calls: readonly KvCall[], reference: ReferenceHistory): Map<Call, number> {
   const claimed = new Set<number>();
   let newest = FIRST_REVISION;
@@ -96,11 +102,14 @@ function isInModel(call: Call, scope: KvScope): call is KvCall {
   if (!isSuccessful(call) && !(isUnknown(call) && mayWrite(request))) return false;
   const { reads, changes, depends, isWithinScope } = scope.footprint(request);
   if (!isSuccessful(call)) return changes !== 0n;
-  // Of keys that there never were a call may tell something wrong, too.
+  // Also include calls that touch no known key, because they could wrongly report keys that never existed.
   return isWithinScope || (reads | changes | depends) !== 0n;
 }
 
-/** The call that fits nowhere, those around it on the same keys, and why each order of them fails. */
+/**
+ * Builds a violation that shows the call that fits in no order, the nearby calls on the same keys, and why each
+ * attempted order fails.
+ */
 function counterExample(
   model: KvModel,
   conclusion: string,
@@ -112,7 +121,7 @@ function counterExample(
   const parts = culprit.conflict === 0n ? model.touches(culprit.call) : culprit.conflict;
   const tried = new Set(attempts.flatMap(({ call, inserted, witness }) => [call, ...inserted, witness ?? call]));
   const before = order.filter((call) => (model.touches(call) & parts) !== 0n && !tried.has(call));
-  // From the last change but one of what is blamed.
+  // Start the context at the second-to-last change of the blamed keys.
   const changes = before.flatMap((call, at) => ((model.changes(call) & parts) === 0n ? [] : [at]));
   const context = before.slice(changes.at(-2) ?? changes.at(-1) ?? -1);
   const shown = [...context.slice(-Math.max(2, MAX_CALLS - tried.size)), ...tried].slice(0, MAX_CALLS);

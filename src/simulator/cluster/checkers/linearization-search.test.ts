@@ -3,7 +3,10 @@ import { describe, it } from "node:test";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { findLinearization, type Model, type Operation, type Verdict } from "./linearization-search.ts";
 
-/** A register, which answers say nothing about but its value; null stands for a write. */
+/**
+ * A read or write of a single register, whose responses carry only a value. `read` is null for a write, and `write` is
+ * null for a read.
+ */
 interface RegisterCall {
   readonly write: number | null;
   readonly read: number | null;
@@ -24,7 +27,10 @@ const register: Model<number, RegisterCall> = {
   depends: () => 0n,
 };
 
-/** `w3 1-4`: writes 3 from moment 1 to 4; without an end: nobody knows. */
+/**
+ * Parses a list of operations. `w3 1-4` writes 3, is invoked at time 1 and returns at time 4. A missing return time
+ * means an unknown outcome.
+ */
 function parse(text: string): Operation<RegisterCall>[] {
   return text.split(",").map((one) => {
     const [, kind, value, invoked, returned] = /([wr])(\d+) (\d+)-(\d*)/.exec(one) ?? [];
@@ -37,7 +43,7 @@ function search(text: string): Verdict<RegisterCall> {
   return findLinearization(register, parse(text), 10_000);
 }
 
-describe("the search for a linearization", () => {
+describe("findLinearization", () => {
   const linearizable = [
     "w1 1-2,r1 3-4",
     "w1 1-10,r0 2-3,r1 4-5",
@@ -65,7 +71,7 @@ describe("the search for a linearization", () => {
     it(`finds no order of ${text}`, () => assert.equal(search(text).type, "impossible"));
   }
 
-  it("says how far it came, what could come next and why it can't", () => {
+  it("reports the longest valid prefix and why each next call fails", () => {
     const verdict = search("w1 1-2,w2 3-,r5 4-5");
     assert.ok(verdict.type === "impossible");
     assert.deepEqual(verdict.order, [{ write: 1, read: null }]);
@@ -78,7 +84,7 @@ describe("the search for a linearization", () => {
     );
   });
 
-  it("gives up after as many steps as it may take", () => {
+  it("gives up at the step limit", () => {
     const writes = Array.from({ length: 12 }, (_, at) => `w${at + 1} ${at + 1}-${at + 100}`);
     const verdict = findLinearization(register, parse([...writes, "r99 200-201"].join()), 1_000);
     assert.ok(verdict.type === "undecided");
@@ -86,13 +92,13 @@ describe("the search for a linearization", () => {
     assert.match(verdict.attempts[0]?.reason ?? "", /it was \d+, not 99/);
   });
 
-  it("does not look twice at the same calls with the same state", () => {
+  it("does not revisit the same set of calls with the same state", () => {
     const writes = Array.from({ length: 12 }, (_, at) => `w${at + 1} ${at + 1}-${at + 100}`);
     // 12! orders, but only 2^12 sets with 12 states each.
     assert.equal(findLinearization(register, parse([...writes, "r99 200-201"].join()), 400_000).type, "impossible");
   });
 
-  it("lets ranks decide, and finds them against real time", () => {
+  it("orders calls by rank, and fails if the ranks contradict real time", () => {
     const ranked = (ranks: readonly number[]): Verdict<RegisterCall> => {
       const operations = parse("w1 1-2,w2 3-4");
       const rank = (call: RegisterCall): number => ranks[operations.findIndex((one) => one.call === call)] ?? 0;
@@ -104,7 +110,7 @@ describe("the search for a linearization", () => {
     assert.match(verdict.attempts[0]?.reason ?? "", /had returned before it was invoked/);
   });
 
-  it("says what trying all orders says", () => {
+  it("agrees with an exhaustive search", () => {
     const random = new SeededRandom(7);
     const counts = { linearizable: 0, impossible: 0, undecided: 0 };
     for (let round = 0; round < 3_000; round++) {

@@ -1,64 +1,71 @@
 /**
- * Is there an order of concurrent operations, true to real time, in which each answer is right?
+ * Searches for an order of concurrent operations that is consistent with real time and in which every response is
+ * correct.
  *
- * The search of Wing and Gong (1993) with Lowe's memory (2017): of the operations that may come next, those that were
- * invoked before any other returned, take one and go on with what it leaves behind; go back where there is none; never
- * look twice at the same set of operations with the same state. An operation without an answer is optional: it may come
- * anywhere after its invocation, or never.
+ * This is the algorithm of Wing and Gong (1993) with Lowe's memoization (2017). An operation can come next if it was
+ * invoked before any remaining operation returned. The search applies one such operation, continues from the resulting
+ * state, and backtracks if there is none. It never visits the same set of operations with the same state twice. An
+ * operation without a response is optional: it may take effect at any point after its invocation, or never.
  *
- * Three things that a model may know keep it near to linear, and cost nothing in exactness:
+ * A model can supply three kinds of information that keep the search close to linear without affecting its result:
  *
- * - ranks: an answer that says where its operation stands among the others leaves no choice there;
- * - parts of the state: operations without a common part commute, so an optional one need only be tried right before an
- *   operation that has a part in common with it;
- * - conflicts: what does not fit is put down to parts of the state, and an optional operation is only tried if it
- *   changes one of those (conflict-directed backjumping, Prosser 1993).
+ * - Ranks. If a response determines the position of its operation, no other position is tried.
+ * - Parts of the state. Operations with no part in common commute, so an optional operation is only tried directly
+ *   before an operation that shares a part with it.
+ * - Conflicts. Each failure is attributed to parts of the state, and an optional operation is only tried if it changes
+ *   one of them (conflict-directed backjumping, Prosser 1993).
  */
 
-/** Parts of the state, one bit each. */
+/** A set of parts of the state, as a bit mask. */
 export type Parts = bigint;
 
 export interface Operation<Call> {
   readonly call: Call;
-  /** Moments in one sequence. */
+  /** `invoked` and `returned` are positions in a single sequence of events. */
   readonly invoked: number;
-  /** Null: without an answer, optional. */
+  /** Null if the operation has no response, which makes it optional. */
   readonly returned: number | null;
 }
 
 export interface Step<State, Call> {
-  /** What the operation may leave behind; none: it can't come next. */
+  /** The states that the operation can produce. Empty if it cannot come next. */
   readonly states: readonly State[];
-  /** States that differ from one of these only in the resource that the operation takes. */
+  /** Fallback states that differ from one of `states` only in the resource that the operation uses. */
   readonly spares?: readonly State[];
-  /** Parts that would have to be different for there to be a state (or another one). */
+  /** The parts that would have to be different for the operation to produce a state, or an additional one. */
   readonly conflict: Parts;
-  /** Why there is no state. */
+  /** The reason why `states` is empty. */
   readonly reason: string;
-  /** A call, made or still to come, that this is known from. */
+  /** An earlier or later call that provides the evidence for `reason`. */
   readonly witness?: Call;
 }
 
 export interface Model<State, Call> {
   readonly initial: State;
-  /** The part that stands in conflicts for resources (as revisions) that others have taken; 0n: there are none. */
+  /**
+   * The part that is added to a conflict when another operation has taken a needed resource, such as a revision. 0n if
+   * the model has no resources.
+   */
   readonly resources: Parts;
   step(state: State, call: Call): Step<State, Call>;
-  /** Equal for states of which nothing that is still to come can tell the difference. */
+  /** Returns a memoization key that is equal for states that no remaining operation can distinguish. */
   key(state: State): string;
-  /** For calls with an answer: those with a smaller rank come first; equal ones in any order. */
+  /** Orders calls that have a response. Lower ranks come first, and equal ranks may come in any order. */
   rank(call: Call): number;
-  /** What it may look at or change: it commutes with calls that touch other parts only. */
+  /** Returns the parts that the call may read or change. It commutes with calls that touch only other parts. */
   touches(call: Call): Parts;
-  /** What it may change. A call with an answer that changes nothing is made as soon as it can be. */
+  /**
+   * Returns the parts that the call may change. A call that has a response and changes nothing is applied as early as
+   * possible.
+   */
   changes(call: Call): Parts;
-  /** Parts that decide what an optional call does to others. */
+  /** Returns the parts that determine the effect of an optional call on other parts. */
   depends(call: Call): Parts;
 }
 
-/** What was tried where the search came furthest. */
+/** A failed attempt at the furthest point that the search reached. */
 export interface Attempt<Call> {
-  /** Optional calls that were put right before it. */
+  /** The optional calls that were inserted directly before `call`. */
   readonly inserted: readonly Call[];
   readonly call: Call;
   readonly reason: string;
@@ -68,7 +75,10 @@ export interface Attempt<Call> {
 
 export type Verdict<Call> =
   | { readonly type: "linearizable"; readonly order: readonly Call[] }
-  /** `undecided`: the search was given up. `order`: as far as it came, and what it tried there. */
+  /**
+   * `undecided` means that the search hit its step limit. `order` is the furthest valid prefix found, and `attempts`
+   * are the failed extensions of it.
+   */
   | {
       readonly type: "impossible" | "undecided";
       readonly order: readonly Call[];
@@ -86,9 +96,9 @@ export function findLinearization<State, Call>(
 }
 
 interface Node<Call> {
-  /** Place by invocation, among the required or the optional ones. */
+  /** The index in invocation order, within the required or the optional operations. */
   index: number;
-  /** Place by rank. */
+  /** The index in rank order. */
   rankIndex: number;
   readonly call: Call;
   readonly invoked: number;
@@ -100,23 +110,26 @@ interface Node<Call> {
   isTaken: boolean;
 }
 
-/** One set of operations taken, in one order, and what is left to try there. */
+/** A frame of the search stack, with the state after one order of operations and the alternatives left to try. */
 interface Frame<State, Call> {
   readonly state: State;
-  /** The operation that led here. */
+  /** The operation that produced this frame, or null for the initial frame. */
   readonly node: Node<Call> | null;
   readonly candidates: readonly Node<Call>[];
-  /** Optional operations that were invoked after this have to wait. */
+  /** The earliest return of any remaining required operation. Optional operations invoked later cannot come next. */
   readonly frontier: number;
   nextCandidate: number;
-  /** Optional operations that were tried here; null: none. */
+  /** The optional operations already tried in this frame, or null if there are none. */
   tried: Set<Node<Call>> | null;
-  /** Parts of all that was tried: only what has one in common with it can matter here. */
+  /**
+   * The parts touched by the candidates and by the optional operations tried so far. Only an operation that shares one
+   * of them is relevant here.
+   */
   reach: Parts;
-  /** What the operation under trial leaves behind. */
+  /** The unexplored states produced by `trial`, the operation being tried. */
   pending: readonly State[];
   trial: Node<Call> | null;
-  /** States to try if resources turn out to be short. */
+  /** States to try if the conflict shows that a needed resource was taken. */
   readonly spares: { readonly node: Node<Call>; readonly state: State }[];
   conflict: Parts;
 }
@@ -128,12 +141,12 @@ class Search<State, Call> {
   readonly #byRank: readonly Node<Call>[];
   readonly #optional: readonly Node<Call>[];
   readonly #stack: Frame<State, Call>[] = [];
-  /** The first one that is not taken, by invocation and by rank. */
+  /** The index of the first required operation that is not taken, in invocation order and in rank order. */
   #firstInvoked = 0;
   #firstRanked = 0;
   #takenRequired = 0;
   #steps = 0;
-  /** By how many required operations were taken; then by which, and the state: the conflict. */
+  /** The conflicts of failed frames, keyed by the number of required operations taken and then by `#signature`. */
   readonly #failed = new Map<number, Map<string, Parts>>();
   #furthest = -1;
   #furthestOrder: readonly Call[] = [];
@@ -223,7 +236,10 @@ class Search<State, Call> {
     this.#recordAttempt({ inserted: this.#inserted(), call: first.call, reason, conflict: 0n, witness });
   }
 
-  /** Operations of the smallest rank that were invoked before any that is not taken returned. */
+  /**
+   * Returns the remaining operations of the lowest rank that were invoked before any remaining operation returned, and
+   * the earliest such return.
+   */
   #frontier(): { candidates: Node<Call>[]; frontier: number } {
     const rank = this.#byRank[this.#firstRanked]?.rank;
     const candidates: Node<Call>[] = [];
@@ -233,7 +249,8 @@ class Search<State, Call> {
       if (node.invoked > frontier) break;
       if (node.isTaken) continue;
       if (node.returned !== null && node.returned < frontier) frontier = node.returned;
-      // Those before it were invoked earlier, so a return that comes before its invocation is known by now.
+      // Nodes are visited in invocation order, so `frontier` already reflects every return that precedes this
+      // invocation.
       if (node.rank === rank) candidates.push(node);
     }
     return { candidates, frontier };
@@ -267,7 +284,8 @@ class Search<State, Call> {
     if (states.length === 0) {
       this.#recordAttempt({ inserted: this.#inserted(), call: node.call, reason, conflict, witness });
     } else if (node.returned !== null && node.changes === 0n) {
-      // It can be made now and nobody notices: if there is an order at all, there is one that begins with it.
+      // The operation is valid here and changes nothing. If any valid order exists, one starts with it, so skip the
+      // other candidates.
       frame.nextCandidate = frame.candidates.length;
     }
   }
@@ -297,12 +315,12 @@ class Search<State, Call> {
     this.#blame(parent, frame.node, frame.conflict);
   }
 
-  /** What came of a trial, made known to the frame that made it. */
+  /** Propagates the conflict of a failed trial to the frame that started it. */
   #blame(frame: Frame<State, Call>, node: Node<Call>, conflict: Parts): void {
     frame.conflict |= conflict;
     if (node.returned !== null) return;
     if ((node.changes & conflict) !== 0n) frame.conflict |= node.depends;
-    // It has no part in the failure, so it does not matter either which of its states it left.
+    // The operation did not contribute to the failure, so its other resulting states would fail too.
     else frame.pending = [];
   }
 
@@ -322,7 +340,10 @@ class Search<State, Call> {
     this.#firstRanked = Math.min(this.#firstRanked, node.rankIndex);
   }
 
-  /** Which operations are taken, as far as their number does not say it, and the state. */
+  /**
+   * Returns a memoization key for the state and the set of taken operations. The key is unique only among sets with the
+   * same number of required operations.
+   */
   #signature(state: State): string {
     const ahead: number[] = [];
     let missing = this.#takenRequired - this.#firstInvoked;

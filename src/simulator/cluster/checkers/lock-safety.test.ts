@@ -10,7 +10,7 @@ function check(h: HistoryBuilder): string {
   return lockSafety.check(h.history, h.reference)?.message ?? "fine";
 }
 
-/** Creates the lock's key on the client's lease if there is none. */
+/** Returns a transaction that creates the lock key with the client's lease if the key does not exist. */
 function acquire(client: number): ReturnType<typeof txn> {
   return txn([compare("lock", "version")], [put("lock", `#${client}#`, { lease: BigInt(client) })], [read("lock")]);
 }
@@ -31,7 +31,7 @@ function pretendGrant(h: HistoryBuilder, client: number, revision: number): Call
 }
 
 describe("lock safety", () => {
-  it("holds in true histories", () => {
+  it("passes for valid random histories", () => {
     let writes = 0;
     for (let seed = 1; seed <= 30; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 600, clients: 4 });
@@ -41,7 +41,7 @@ describe("lock safety", () => {
     assert.ok(writes > 100, `only ${writes} guarded writes`);
   });
 
-  it("allows one holder after the other, and refuses the one before", () => {
+  it("allows successive holders, and a resource that rejects the previous holder", () => {
     const h = withLeases();
     const first = fenceOf(h.run(1, acquire(1)));
     h.run(2, acquire(2));
@@ -57,7 +57,7 @@ describe("lock safety", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("allows a holder that never got an answer", () => {
+  it("allows a holder whose acquire call has an unknown outcome", () => {
     const h = withLeases();
     const call = h.invoke(1, acquire(1));
     h.perform(call);
@@ -68,7 +68,7 @@ describe("lock safety", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("takes no other transaction for a grant", () => {
+  it("does not treat other transactions as lock grants", () => {
     const h = withLeases();
     h.run(1, txn([], [put("lock", "#1#", { lease: 1n })]));
     h.run(2, txn([], [put("lock", "#2#", { lease: 2n })]));

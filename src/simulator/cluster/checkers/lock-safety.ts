@@ -1,12 +1,13 @@
 /**
- * A lock made of a key on a lease: who creates the key holds the lock until the key is gone, and the key's create
- * revision is the fence, which a guarded resource wants to see with each write (Kleppmann 2016: a holder may not know
- * that its lease has ended, so the resource must).
+ * Checks locks that consist of a key attached to a lease. The client that creates the key holds the lock until the key
+ * is deleted. The key's create revision is the fencing token, which a guarded resource requires with every write,
+ * because a holder may not know that its lease has expired (Kleppmann 2016).
  *
- * - Fences grow from grant to grant, and a new one is only given once the key of the one before is gone.
- * - A resource that refuses fences smaller than one it has seen never takes a write of an older holder after one of a
- *   newer.
- * - A fence belongs to one client and is the revision at which the lock's key, which is named as the lock, was created.
+ * - Fencing tokens increase with each grant, and the lock is granted only after the previous holder's key was deleted.
+ * - A resource that rejects tokens lower than the highest it has seen never accepts a write from an older holder after
+ *   a write from a newer one.
+ * - Each token belongs to one client, and is the revision at which the lock key was created. The key is the lock's
+ *   name.
  */
 
 import { type ByteString, CompareResult, CompareTarget } from "../../../shared/wire/kv.ts";
@@ -44,7 +45,10 @@ function checkGrants({ calls }: History, reference: ReferenceHistory): Violation
   return null;
 }
 
-/** The key that a call created if there was none, on a lease. */
+/**
+ * Returns the lock key if the call is a successful transaction that created a key with a lease, on condition that it
+ * did not exist. Otherwise returns null.
+ */
 function grantedLock({ request, outcome }: Call): ByteString | null {
   if (request.type !== "txn" || outcome?.type !== "answered") return null;
   if (outcome.result.type !== "txn" || !outcome.result.result.succeeded) return null;

@@ -1,6 +1,6 @@
 /**
- * Revisions that requests name for some keys: to compare with, to filter by, to read at. Two revisions for one and the
- * same change make no difference to any answer, unless one of these lies between them.
+ * The revisions that requests refer to for each key, in comparisons, filters and historical reads. Assigning a change
+ * to one revision or another affects no response unless one of these revisions lies between the two.
  */
 import { CompareTarget, type RangeRequest } from "../../../shared/wire/kv.ts";
 import { type KvRequest, visitCompares, visitOps } from "./client-calls.ts";
@@ -8,7 +8,7 @@ import type { KeyRange } from "./key-range.ts";
 import type { KvScope } from "./kv-scope.ts";
 
 export class NamedRevisions {
-  /** By the key's place, in order. */
+  /** The sorted revisions of each key, by the key's index in the scope. */
   readonly #named: number[][];
 
   constructor(requests: Iterable<KvRequest>, scope: KvScope) {
@@ -30,7 +30,7 @@ export class NamedRevisions {
     this.#named = named.map((revisions) => [...revisions].sort((a, b) => a - b));
   }
 
-  /** Whether a revision is named for one of some keys, from one up to and with another. */
+  /** Returns true if a request refers to a revision between `from` and `to`, inclusive, for any of the given keys. */
   isAnyBetween(keyIndexes: readonly number[], from: number, to: number): boolean {
     return keyIndexes.some(
       (keyIndex) => this.#named[keyIndex]?.some((revision) => revision >= from && revision <= to) === true,

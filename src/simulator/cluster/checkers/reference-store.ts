@@ -1,10 +1,10 @@
-/** The store as it truly was at each revision. */
+/** The contents of the store at every revision, according to the reference history. */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { CommittedChange, ReferenceHistory } from "../history.ts";
 import { isInRange, type KeyRange, lowerBound } from "./key-range.ts";
 import type { StoreView } from "./store-view.ts";
 
-/** An empty store's. */
+/** The revision of an empty store. */
 export const FIRST_REVISION = 1;
 
 interface Version {
@@ -33,12 +33,12 @@ export class ReferenceStore {
     return FIRST_REVISION + this.#reference.changes.length;
   }
 
-  /** Null for revisions that are nobody's change. */
+  /** Returns the change made at `revision`, or null if the log has none. */
   change(revision: number): CommittedChange | null {
     return this.#reference.changes[revision - FIRST_REVISION - 1] ?? null;
   }
 
-  /** Living version of a key after a revision. */
+  /** Returns the version of `key` at `revision`, or null if the key did not exist then. */
   get(key: ByteString, revision: number): KeyValue | null {
     const versions = this.#versions.get(key) ?? [];
     let low = 0;
@@ -62,7 +62,7 @@ export class ReferenceStore {
     return liveKvs;
   }
 
-  /** The store after a revision. */
+  /** Returns a view of the store at `revision`. */
   at(revision: number): StoreView {
     return {
       liveKvs: (range, older) => this.liveKvs(range, Math.min(older ?? revision, revision)),
@@ -70,7 +70,10 @@ export class ReferenceStore {
     };
   }
 
-  /** The greatest compacted revision that was committed before a moment (its `order`); -1: none. */
+  /**
+   * Returns the highest revision of any compaction committed before the event with sequence number `order`, or -1 if
+   * there is none.
+   */
   compactedBy(order: number): number {
     let compacted = -1;
     for (const { revision, committed } of this.#reference.compactions) {

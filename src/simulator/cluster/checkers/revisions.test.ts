@@ -15,14 +15,14 @@ function check(h: HistoryBuilder): string {
 }
 
 describe("revisions", () => {
-  it("are in order in true histories", () => {
+  it("passes for valid random histories", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 200 });
       assert.equal(revisions.check(history, reference)?.message, undefined, `seed ${seed}`);
     }
   });
 
-  it("may be shared by a change and what only read it, and be in any order among concurrent calls", () => {
+  it("allows read-only calls to share the revision of a change, and concurrent calls to have revisions in any order", () => {
     const h = new HistoryBuilder();
     const [one, two] = [h.invoke(1, put("a", "1")), h.invoke(2, put("b", "2"))];
     h.return(one, { type: "answered", revision: 3, result: PUT_DONE });
@@ -33,7 +33,7 @@ describe("revisions", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("belong to one change only", () => {
+  it("detects two changes with the same revision", () => {
     const h = new HistoryBuilder();
     const [one, two] = [h.invoke(1, put("a", "1")), h.invoke(2, put("b", "2"))];
     for (const call of [one, two]) h.return(call, { type: "answered", revision: 2, result: PUT_DONE });
@@ -49,7 +49,7 @@ describe("revisions", () => {
     ["a lease grant with a lower revision", { type: "leaseGrant", id: 1n, ttl: 5 }, 4, { type: "leaseGrant", ttl: 5 }],
   ];
   for (const [name, request, revision, result] of later) {
-    it(`never go back in real time: ${name}`, () => {
+    it(`detects a real-time violation after a completed put: ${name}`, () => {
       const h = new HistoryBuilder();
       h.fakeCall(1, put("a", "1"), 5, PUT_DONE);
       h.fakeCall(2, request, revision, result);
@@ -57,7 +57,7 @@ describe("revisions", () => {
     });
   }
 
-  it("of serializable reads and renewals may lie behind", () => {
+  it("allows serializable reads and keep-alives to return stale revisions", () => {
     const h = new HistoryBuilder();
     h.fakeCall(1, put("a", "1"), 5, PUT_DONE);
     h.fakeCall(1, read("a", { serializable: true }), 2, NOTHING_FOUND);

@@ -1,6 +1,6 @@
 /**
- * Revisions number the changes of the one log: each change has its own, and what happened later never has a smaller one.
- * Holds for all that goes through the log or is read linearizably, whatever it did.
+ * Checks that each change has a unique revision, and that revisions never decrease in real time. This applies to every
+ * call that goes through the log or reads linearizably, whether or not it changed anything.
  */
 import type { Call, HistoryChecker, Violation } from "../history.ts";
 import { hasChanged, isSerializable, isSuccessful, type SuccessfulCall } from "./client-calls.ts";
@@ -17,7 +17,7 @@ export const revisions: HistoryChecker = {
   },
 };
 
-/** A renewal's header is what its member had before, a serializable read's what it happens to have. */
+/** Excludes keep-alives and serializable reads, whose headers carry the member's local revision, which may be stale. */
 function isOrdered({ request }: Call): boolean {
   return request.type !== "leaseKeepAlive" && !isSerializable(request);
 }
@@ -41,7 +41,10 @@ function checkUnique(calls: readonly SuccessfulCall[]): Violation | null {
   return null;
 }
 
-/** No call that was invoked after another had returned may have a smaller revision, nor a change the same one. */
+/**
+ * Checks that a call invoked after another call returned has at least that call's revision, and a higher one if it made
+ * a change.
+ */
 function checkRealTime(calls: readonly SuccessfulCall[]): Violation | null {
   const byReturn = [...calls].sort((a, b) => a.returned.order - b.returned.order);
   const byInvocation = [...calls].sort((a, b) => a.invoked.order - b.invoked.order);

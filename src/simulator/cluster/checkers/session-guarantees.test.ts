@@ -28,7 +28,7 @@ function withPuts(): HistoryBuilder {
 }
 
 describe("session guarantees", () => {
-  it("hold in true histories", () => {
+  it("hold in valid random histories", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 300, keys: 5 });
       assert.equal(sessionGuarantees.check(history, reference)?.message, undefined, `seed ${seed}`);
@@ -153,7 +153,7 @@ describe("session guarantees", () => {
     });
   }
 
-  it("find a serializable read whose revision was changed", () => {
+  it("are violated if the revision of a serializable read is altered", () => {
     let found = 0;
     for (let seed = 1; seed <= 20; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 300, keys: 3 });

@@ -1,11 +1,11 @@
 /**
- * What one client may count on from call to call (Terry et al. 1994), though it also reads serializably, that is from
- * what a member happens to have:
+ * Checks the guarantees that hold across the calls of one client (Terry et al. 1994), even if it also makes
+ * serializable reads, which are served from a member's local state:
  *
- * - serializable reads tell a state that once was, that of the revision in their header, exactly;
- * - monotonic reads: on one member that state never goes back, as long as its process lives;
- * - read your writes: a linearizable read sees the client's own acknowledged writes;
- * - writes follow reads: a change comes after all that its client had read before, on whatever member.
+ * - A serializable read returns exactly the state at the revision in its header.
+ * - Monotonic reads: a member's state never goes back to an older revision unless its process restarts.
+ * - Read your writes: a linearizable read observes the client's own acknowledged writes.
+ * - Writes follow reads: a write is ordered after everything that its client read before, on any member.
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { History, HistoryChecker, Violation } from "../history.ts";
@@ -44,14 +44,16 @@ function inOrder({ calls }: History): SuccessfulKvCall[] {
   return calls.filter(isSuccessfulKv).sort((a, b) => a.invoked.order - b.invoked.order);
 }
 
-/** One client's calls, in their order: it has one under way at a time. */
+/** Checks the calls of one client in order. A client has at most one call in flight. */
 class ClientSession {
   readonly #store: ReferenceStore;
-  /** The last serializable read of each life of a member's process: a restarted one may have applied less. */
+  /**
+   * The last serializable read from each incarnation of each member. A restarted member may have applied fewer entries.
+   */
   readonly #lastReads = new Map<string, SuccessfulKvCall>();
-  /** The call that saw the newest revision, in any way. */
+  /** The call of any kind that observed the highest revision. */
   #newest: SuccessfulKvCall | null = null;
-  /** The newest change of its own, of all keys and of each that it put. */
+  /** The client's latest write. `#puts` holds its latest put of each key. */
   #lastWrite: SuccessfulKvCall | null = null;
   readonly #puts = new Map<ByteString, SuccessfulKvCall>();
 
@@ -132,10 +134,10 @@ class ClientSession {
     return null;
   }
 
-  /** A key of its own that is read to be absent must have been deleted by somebody. */
+  /** Checks that a key that the client put is missing from a read only if it was deleted. */
   #checkLostPut(call: SuccessfulKvCall, range: KeyRange, found: readonly KeyValue[]): Violation | null {
     const { revision, result } = call.outcome;
-    // A change may have deleted the key itself; what it tells is checked with its effect.
+    // A write may have deleted the key itself. Its response is checked together with its effect by another checker.
     if (hasChanged(result) || revision > this.#store.revision) return null;
     for (const [key, put] of this.#puts) {
       if (!isInRange(key, range) || found.some((kv) => kv.key === key)) continue;

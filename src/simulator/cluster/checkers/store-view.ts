@@ -1,9 +1,12 @@
-/** A store as a call finds it: what it is, and what it was. Not all of its keys may be known. */
+/** The current and past states of a store, as a call observes them. The view may cover only some keys. */
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import type { KeyRange } from "./key-range.ts";
 
 export interface StoreView {
-  /** Living keys that the view covers, in order, as the store is (null) or was at an older revision. */
+  /**
+   * Returns the live keys in `range` that the view covers, sorted by key. Reads at `revision`, or the current state if
+   * it is null.
+   */
   liveKvs(range: KeyRange, revision: number | null): readonly KeyValue[];
   /** Whether the view knows all keys that could be in a range. */
   covers(range: KeyRange): boolean;

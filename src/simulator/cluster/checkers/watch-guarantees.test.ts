@@ -11,7 +11,7 @@ function check(h: HistoryBuilder): string {
   return watchGuarantees.check(h.history, h.reference)?.message ?? "fine";
 }
 
-/** Revisions 2 to 6: `a`, `b`, `a` again with `c` in one, `a` gone, `d`. */
+/** Creates revisions 2 to 6: put `a`, put `b`, put `a` and `c` in one transaction, delete `a`, put `d`. */
 function withChanges(): HistoryBuilder {
   const h = new HistoryBuilder();
   h.run(1, put("a", "1"));
@@ -40,7 +40,7 @@ function cancel(h: HistoryBuilder, watch: WatchRecord, compactRevision: number):
   h.deliver(watch, { type: "canceled", revision: 0, compactRevision, reason: "" });
 }
 
-describe("watch guarantees: what may be told", () => {
+describe("watch guarantees: accepts valid streams", () => {
   const validCases: Record<string, (h: HistoryBuilder) => void> = {
     "all events in one message": (h) => deliverEvents(h, createWatch(h), 2, 6),
     "one message per revision, with progress messages in between": (h) => {
@@ -112,7 +112,7 @@ describe("watch guarantees: what may be told", () => {
     });
   }
 
-  it("whatever is told by a watch that tells all", () => {
+  it("the watches of valid random histories", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 300, keys: 8 });
       assert.equal(watchGuarantees.check(history, reference)?.message, undefined, `seed ${seed}`);
@@ -120,7 +120,7 @@ describe("watch guarantees: what may be told", () => {
   });
 });
 
-describe("watch guarantees: what must not be told", () => {
+describe("watch guarantees: detects violations", () => {
   const invalidCases: Record<string, [(h: HistoryBuilder) => void, RegExp]> = {
     "older revisions after newer ones": [
       (h) => {
@@ -322,7 +322,7 @@ describe("watch guarantees: what must not be told", () => {
     });
   }
 
-  it("tells the messages before, no more than a screen", () => {
+  it("a violation message is limited to 20 lines", () => {
     const h = withChanges();
     const watch = createWatch(h, { startRevision: 0 });
     for (let n = 0; n < 40; n++) {
@@ -382,9 +382,9 @@ function mutateWatch({ history, reference }: RandomHistory, name: string, random
   return isMutated ? { history: { ...history, watches }, reference } : null;
 }
 
-describe("watch guarantees, by chance", () => {
+describe("watch guarantees: mutated random histories", () => {
   for (const name of Object.keys(messageMutations)) {
-    it(`finds ${name}`, () => {
+    it(`detects ${name}`, () => {
       let found = 0;
       for (let seed = 1; seed <= 20; seed++) {
         const mutated = mutateWatch(randomHistory({ seed, calls: 300, keys: 8 }), name, new SeededRandom(seed));

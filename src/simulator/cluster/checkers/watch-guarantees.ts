@@ -1,13 +1,16 @@
 /**
- * What etcd promises of a watch, held against all changes there were:
+ * Checks every watch against the reference history for etcd's watch guarantees:
  *
- * - ordered: revisions never go back; unique: no event comes twice; reliable: no event between two others is left out;
- * - atomic: the events of one revision come in one message, or in fragments that follow each other;
- * - resumable: a watch from a revision on is told everything from there on, and nothing before;
- * - bookmarkable: a progress message, or the header of a finished message of events, says that everything up to its
- *   revision was told;
- * - filters and `prev_kv` are followed, nothing is told before it is committed, and only who needs compacted changes is
- *   cancelled because of them.
+ * - Ordered: revisions never decrease.
+ * - Unique: no event is delivered twice.
+ * - Reliable: no event between two delivered events is skipped.
+ * - Atomic: the events of a revision arrive in one message or in consecutive fragments.
+ * - Resumable: a watch with a start revision receives every event from that revision onwards, and no earlier one.
+ * - Bookmarkable: a progress message, or the header of an unfragmented or final events message, guarantees that all
+ *   events up to its revision were delivered.
+ *
+ * It also checks that filters and `prev_kv` are honoured, that no event is delivered before it is committed, and that a
+ * compaction cancels a watch only if the watch still needs compacted revisions.
  */
 import type { ByteString, WatchEvent } from "../../../shared/wire/kv.ts";
 import type { CommittedChange, HistoryChecker, Violation, WatchMessage, WatchRecord } from "../history.ts";
@@ -17,7 +20,7 @@ import { isSame, isSameOrNone } from "./key-values.ts";
 import { FIRST_REVISION, ReferenceStore } from "./reference-store.ts";
 
 const NAME = "watch guarantees";
-/** Messages told before the one that is wrong. */
+/** The number of preceding messages shown in a violation. */
 const CONTEXT_MESSAGES = 12;
 
 export const watchGuarantees: HistoryChecker = {
@@ -33,23 +36,23 @@ export const watchGuarantees: HistoryChecker = {
   },
 };
 
-/** Whether a watch is to be told of an event, if it is not from before its start. */
+/** Returns true if the event matches the watch's key range and filters. Ignores the start revision. */
 export function isWatched({ type, kv }: WatchEvent, { key, rangeEnd, noPut, noDelete }: WatchRecord): boolean {
-  // An empty key stands for the first there can be.
+  // An empty key means the smallest possible key.
   return !(type === "put" ? noPut : noDelete) && isInRange(kv.key, { key: key === "" ? "\0" : key, rangeEnd });
 }
 
 type EventsMessage = Extract<WatchMessage, { type: "events" }>;
 
-/** A watch, message by message, beside the events it should be told. */
+/** Replays the messages of a watch and compares them with the events that it should have received. */
 class WatchReplay {
   readonly #watch: WatchRecord;
   readonly #store: ReferenceStore;
   readonly #range: KeyRange;
-  /** The next event to be told is the `#at`th of those of this revision that the watch is for. */
+  /** The next expected event is at `#index` among the watched events of this revision. */
   #revision = 0;
   #index = 0;
-  /** Everything up to here was told, as far as the client can know. */
+  /** The client has been assured that all events up to this revision were delivered. */
   #deliveredUpTo = 0;
   #isCreated = false;
   #isFragmentOpen = false;
@@ -58,7 +61,7 @@ class WatchReplay {
   constructor(watch: WatchRecord, store: ReferenceStore) {
     this.#watch = watch;
     this.#store = store;
-    // An empty key stands for the first there can be.
+    // An empty key means the smallest possible key.
     this.#range = { key: watch.key === "" ? "\0" : watch.key, rangeEnd: watch.rangeEnd };
   }
 
@@ -133,7 +136,7 @@ class WatchReplay {
     return this.#checkIsNext(event);
   }
 
-  /** The event must be the next one. */
+  /** Checks that the event is the next expected one, and advances past it. */
   #checkIsNext(event: WatchEvent): string | null {
     const { modRevision } = event.kv;
     if (modRevision < this.#revision || (modRevision === this.#revision && this.#wasDelivered(event))) {
@@ -155,7 +158,7 @@ class WatchReplay {
     return null;
   }
 
-  /** Whether the event is one of its revision that was told already. */
+  /** Returns true if the event is among those already delivered for the current revision. */
   #wasDelivered(event: WatchEvent): boolean {
     const events = this.#store.change(this.#revision)?.events.filter((other) => this.#isWatched(other)) ?? [];
     return events.slice(0, this.#index).some((delivered) => isSameEvent(delivered, event));
@@ -176,14 +179,14 @@ class WatchReplay {
     if (isSameOrNone(prevKv, reference.prevKv)) return null;
     const actualText =
       prevKv === null ? "without a previous version" : `with ${kvText(prevKv)} as the previous version`;
-    // The version before a change at or below the compacted revision may be gone.
+    // The previous version of a change at or below the compacted revision may have been discarded.
     const isCompacted = this.#store.compactedBy(moment.order) >= event.kv.modRevision;
     if (prevKv === null && isCompacted) return null;
     const expectedText = reference.prevKv === null ? "there was none" : `it was ${kvText(reference.prevKv)}`;
     return `${eventText(event)} was delivered ${actualText}, but ${expectedText}`;
   }
 
-  /** Everything up to a revision is said to have been told. */
+  /** Checks that all events up to `revision` were delivered, as the message claims. */
   #checkBookmark(revision: number, source: string): string | null {
     for (; this.#revision <= revision; this.#revision += 1) {
       const missing = this.#watchedEventAt(this.#revision, this.#index);
@@ -213,7 +216,7 @@ class WatchReplay {
     return null;
   }
 
-  /** The `at`th event of a revision that the watch is for. */
+  /** Returns the event at index `at` among the watched events of `revision`, or null if there is none. */
   #watchedEventAt(revision: number, at: number): WatchEvent | null {
     let left = at;
     for (const event of this.#store.change(revision)?.events ?? []) {

@@ -1,6 +1,6 @@
 /**
- * A simulated program that uses a cluster: the production library, from `Quorate` down to its calls, in a process on a
- * machine of its own. It may be killed, started again, paused, and cut off, and its clock may run fast or slow.
+ * A simulated client process. It runs the production library, from `Quorate` down to the channel interface, on its own
+ * machine. It can be killed, restarted, paused or partitioned, and its clock can run fast or slow.
  */
 
 import { Quorate } from "../../../client/api/quorate.ts";
@@ -18,11 +18,11 @@ import { WriteErrors } from "./write-errors.ts";
 
 export interface ClientProcessOptions {
   readonly machine: VirtualMachine;
-  /** Of the members it may talk to, whether they are there or not. */
+  /** The hosts of the members that the client may dial. They need not exist yet. */
   readonly hosts: readonly string[];
   readonly limits: Partial<RemoteLimits>;
   readonly keepalive: Keepalive;
-  /** Of the session that its recipes share. */
+  /** TTL of the session that the client's recipes share. */
   readonly sessionTtlMs: number;
   readonly transactions?: TransactionsOptions;
   readonly logger: Logger;
@@ -30,9 +30,9 @@ export interface ClientProcessOptions {
   readonly seed?: number;
 }
 
-/** One life of a program. */
+/** One incarnation of a client process, from its start until it is killed. */
 export interface ClientIncarnation {
-  /** `p1.3`: the third life of the program p1. */
+  /** For example, `p1.3` is the third incarnation of client `p1`. */
   readonly name: string;
   readonly machine: VirtualMachine;
   readonly process: VirtualProcess;
@@ -57,7 +57,7 @@ export class ClientProcess {
     this.#options = options;
   }
 
-  /** Null: it does not run. */
+  /** The current incarnation, or null if the process is not running. */
   get incarnation(): ClientIncarnation | null {
     return this.#incarnation;
   }
@@ -78,13 +78,13 @@ export class ClientProcess {
     return incarnation;
   }
 
-  /** kill -9. */
+  /** Kills the process, like `kill -9`. */
   kill(): void {
     this.#incarnation = null;
     this.machine.kill();
   }
 
-  /** Its connections are not even closed. */
+  /** Simulates a power failure. Unlike `kill`, it does not close the connections. */
   crash(): void {
     this.#incarnation = null;
     this.machine.crash();

@@ -1,6 +1,6 @@
 /**
- * How the store of a simulated program reaches a member: channels over the simulated network, with everything that may
- * happen to a connection there. It knows the ports alone.
+ * Connects a simulated client's store to a member. The channels run over the simulated network, so they are subject to
+ * all of its faults. They depend only on the `Network` and `Clock` interfaces.
  */
 
 import {
@@ -31,11 +31,11 @@ export interface NetworkDiallerOptions {
   readonly keepalive: Keepalive;
 }
 
-/** How a connection that passes nothing on any more is found out: as gRPC does it, ms. */
+/** gRPC-style keepalive settings for detecting a dead connection, in ms. */
 export interface Keepalive {
-  /** When nothing came for so long, the member is asked whether it is there. */
+  /** The client sends a ping after receiving nothing for this long. */
   readonly timeMs: number;
-  /** And given up when nothing comes for so long after that. */
+  /** The client closes the connection if it receives nothing for this long after the ping. */
   readonly timeoutMs: number;
 }
 
@@ -52,7 +52,7 @@ export function networkDialler(address: Address, { network, clock, keepalive }: 
   };
 }
 
-/** A call or a stream that has not ended. */
+/** A unary call or stream that is in flight. */
 interface OpenCall {
   onFrame(frame: Frame): void;
   fail(failure: CallFailure): void;
@@ -129,7 +129,7 @@ class NetworkChannel implements Channel {
     metadata: Readonly<Record<string, string>> = {},
   ): OutboundStream<Request> {
     const id = ++this.#lastCallId;
-    /** Replies that wait for `resume`; null: there is no need to wait. */
+    /** Responses buffered until `resume`, or null if the stream is not paused. */
     let waiting: Uint8Array[] | null = null;
     const reply = (payload: Uint8Array): void => {
       if (waiting !== null) {

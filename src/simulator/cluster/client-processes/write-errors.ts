@@ -1,6 +1,6 @@
 /**
- * Makes a simulated cluster answer a program's writes as etcd can: with an error although the write was applied. Quorate's
- * own members never do that with NOSPACE, so the fault sits between the program's store and its channels.
+ * Makes a client's writes fail as they can on etcd: with an error although the write was applied. Quorate's own members
+ * never do that with NOSPACE, so the fault is injected between the client's store and its channels.
  */
 
 import { CallFailure, type Channel, type ChannelCall, type Dialler } from "../../../client/connection/channel.ts";
@@ -10,17 +10,17 @@ import type { RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { pick } from "../plan/pick.ts";
 
-/** What etcd may return for any write that it has applied. */
+/** Errors that etcd may return for any write that it has applied. */
 const AFTER_APPLY = [etcdErrors.timeout, etcdErrors.serverStopped, etcdErrors.requestCanceled];
-/** The share of injected errors that are NOSPACE, where the write needs space. */
+/** The fraction of injected errors that are NOSPACE, for writes that need space. */
 const NO_SPACE_SHARE = 0.8;
 
 export class WriteErrors {
-  /** The share of applied writes that are answered with an error. */
+  /** The fraction of applied writes that return an error. */
   share = 0;
   /** The quota is exceeded: writes in flight are applied, later ones are not, and all get NOSPACE. */
   full = false;
-  /** Whether to drop the request or the response of a `txn` write. The program then gets a timeout. */
+  /** Whether to drop the request or the response of a `txn` write. The client then gets a timeout. */
   drops: ((request: TxnRequest, part: "request" | "response") => boolean) | null = null;
   readonly #random: SeededRandom;
 

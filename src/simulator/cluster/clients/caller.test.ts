@@ -9,8 +9,9 @@ import { ClientLink } from "../world/client-link.ts";
 import { World } from "../world/world.ts";
 import { Caller } from "./caller.ts";
 
-// Seed 111: a read counted for the life that had ended before it arrived, and its successor had applied less.
-test("a call counts for the process that took it, not for the one that ran when it was made", async () => {
+// Regression test for seed 111: a read was attributed to an incarnation that had ended before the read arrived, and the
+// next incarnation had applied fewer entries.
+test("a call is attributed to the incarnation that served it, not the one that was running when it was sent", async () => {
   const world = new World({ plan: drawPlan(1, { members: 1, faults: [] }), settle, keepLines: 0 });
   const [member] = world.members;
   assert.ok(member !== undefined);

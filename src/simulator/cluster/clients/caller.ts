@@ -1,6 +1,6 @@
 /**
- * A client's half of a call: sends it, waits as long as its patience lasts, and writes down what came. A client that
- * got no good answer looks for another member, as an etcd client with several endpoints does.
+ * The client side of a call: sends the request, waits until the timeout, and records the outcome. After an unknown
+ * outcome or UNAVAILABLE, the client picks a member again, as an etcd client with several endpoints does.
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { Call, ClientRequest, Outcome } from "../history.ts";
@@ -9,7 +9,7 @@ import type { World } from "../world/world.ts";
 import { decodeResponse, encodeRequest } from "./codec.ts";
 import type { Recorder } from "./recorder.ts";
 
-/** What etcd's errors begin with after which a write may or may not have been made. */
+/** Matches the etcd errors after which a write may or may not have been applied. */
 const AMBIGUOUS = /request timed out/;
 const UNAVAILABLE = 14;
 
@@ -38,24 +38,24 @@ export class Caller {
     this.#timeoutMs = options.timeoutMs;
   }
 
-  /** Talks to this member from now on, whatever it answers. */
+  /** Sends all further calls over this link, even if they fail. */
   pin(link: ClientLink): void {
     this.#pinned = true;
     this.#link = link;
   }
 
-  /** The member it talks to now. */
+  /** The link to the current member. Picks a random member if there is none. */
   get link(): ClientLink {
     this.#link ??= this.world.linkToRandomMember(this.random);
     return this.#link;
   }
 
-  /** Next time, another member. */
+  /** Makes the next call pick a member again, unless the caller is pinned. */
   failOver(): void {
     if (!this.#pinned) this.#link = null;
   }
 
-  /** `done` comes exactly once, in a later event. */
+  /** Sends a request. Calls `done` exactly once, in a later event. */
   call(request: ClientRequest, done: (outcome: Outcome, call: Call) => void): void {
     const { link, world, recorder } = this;
     const record = recorder.invoked(this.client, link.member, request);
@@ -78,7 +78,7 @@ export class Caller {
       message: (message) => {
         response = message;
         world.trace.bytes(message);
-        // A keep-alive stream stays open: its first answer is all that is wanted of it.
+        // A keep-alive stream stays open, but only its first response is needed.
         if (request.type === "leaseKeepAlive") {
           finish({ type: "answered", ...decodeResponse(request.type, message) });
           call.cancel();

@@ -1,4 +1,4 @@
-/** The calls of clients as bytes of the wire: which method, which message, and what its answer says. */
+/** Encodes the requests of simulated clients in the etcd wire format, and decodes the responses. */
 import { fromBinary } from "@bufbuild/protobuf";
 import { encodeMessage } from "../../../server/member/messages.ts";
 import {

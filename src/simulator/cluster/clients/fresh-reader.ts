@@ -1,7 +1,7 @@
 /**
- * A client that reads one key over and over at whoever leads, and for a while at who led before: where a leader that
- * lost its place would answer with what it still has. Now and then it renews a lease there, of which it lets go after
- * some renewals: a leader that lost its place would promise time that is not its own to give.
+ * A client that tries to provoke stale reads. It repeatedly reads one key from the leader, and keeps using a deposed
+ * leader for a while. It also renews a lease there and abandons it after a few renewals, to catch a deposed leader that
+ * extends a lease.
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
@@ -13,10 +13,11 @@ import { KEY_PREFIX } from "./kv-client.ts";
 
 /** Longest pause between two reads. */
 const PAUSE_MS = 60;
-/** The chance that it goes where others go. */
+/** The probability of switching to the current leader before a call. */
 const SWITCH_PROBABILITY = 0.1;
-/** Of a call that is about its lease, and of a renewal to be the last. */
+/** The probability that a call is a lease grant or renewal instead of a read. */
 const LEASE_CALL_PROBABILITY = 0.3;
+/** The probability that the client abandons its lease after a renewal. */
 const LAST_RENEWAL_PROBABILITY = 0.2;
 
 export class FreshReader {
@@ -28,7 +29,7 @@ export class FreshReader {
   #lease: LeaseId = 0n;
   #grantCount = 0;
 
-  /** @param ttl seconds, of its leases. */
+  /** @param ttl the TTL of the client's leases, in seconds */
   constructor(caller: Caller, ttl: number) {
     this.#caller = caller;
     this.#random = caller.random;
@@ -67,7 +68,7 @@ export class FreshReader {
       this.#lease = 0n;
   }
 
-  /** Stays with a leader for some reads after it was deposed. */
+  /** Follows the leader, but stays with a deposed leader for a few more calls. */
   #chooseMember(): void {
     const { world } = this.#caller;
     const { leader } = world;

@@ -1,4 +1,7 @@
-/** A client that reads and writes keys at random, as the mix says; each value it writes names the call that wrote it. */
+/**
+ * A client that reads and writes random keys according to the plan's operation mix. Each value contains the ID of the
+ * call that wrote it.
+ */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import {
   type ByteString,
@@ -14,7 +17,7 @@ import type { OperationMix, WorkloadPlan } from "../plan/workload-plan.ts";
 import type { Caller } from "./caller.ts";
 
 export const KEY_PREFIX = "k/";
-/** Behind all keys with the prefix. */
+/** The exclusive end of the range of keys with `KEY_PREFIX`. */
 export const KEY_END = "k0";
 
 /** A lease that is never granted. */
@@ -46,9 +49,9 @@ export class KvClient {
   readonly #plan: WorkloadPlan;
   readonly #random: SeededRandom;
   readonly #operations: readonly (keyof OperationMix)[];
-  /** What it last saw of each key. */
+  /** The last mod revision that this client read for each key. */
   readonly #seen = new Map<ByteString, number>();
-  /** The newest revision it has heard of. */
+  /** The highest revision that this client has seen in a response. */
   #revision = 1;
   #stopped = false;
 
@@ -118,7 +121,7 @@ export class KvClient {
     }
   }
 
-  /** One key, all of them, or from one up to another, which stays. */
+  /** Returns a request that deletes one key, all keys from `key` on, or a half-open range between two keys. */
   #deletion(key: ByteString): Extract<ClientRequest, { type: "deleteRange" }>["request"] {
     const random = this.#random;
     const prevKv = random.chance(0.5);
@@ -129,7 +132,10 @@ export class KvClient {
     return other > key ? { key, rangeEnd: other, prevKv } : { key: other, rangeEnd: key, prevKv };
   }
 
-  /** Several keys at once, read or written or both; sometimes it only reads, has a transaction within, or must be refused. */
+  /**
+   * Returns a transaction that reads or writes several keys. Some are read-only, some are nested, and some must be
+   * rejected.
+   */
   #multi(key: ByteString): Extract<ClientRequest, { type: "txn" }>["request"] {
     const random = this.#random;
     const others = new Set<ByteString>([key]);
@@ -150,7 +156,10 @@ export class KvClient {
     return random.chance(0.5) ? inner : { compare: [], success: [...reads, ...writes], failure: [] };
   }
 
-  /** What a transaction is refused for, as a whole: a lease that nobody has, or a revision that is to come. */
+  /**
+   * Returns an operation that makes the whole transaction fail, because it uses a nonexistent lease or a future
+   * revision.
+   */
   #invalidOperation(key: ByteString): RequestOp {
     if (this.#random.chance(0.5)) {
       return { type: "put", request: putRequest(`${key}+`, this.#value(9), { lease: NO_LEASE }) };

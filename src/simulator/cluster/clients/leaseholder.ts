@@ -1,6 +1,6 @@
 /**
- * A client that holds a lease with keys on it: grants, attaches and detaches, renews for a while, sometimes at the last
- * moment, then revokes it or lets it expire, and looks at its keys in between.
+ * A client that exercises leases. It grants a lease, attaches, detaches and reads keys, and renews the lease for a
+ * while, sometimes at the last moment. Then it revokes the lease or lets it expire.
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
@@ -9,7 +9,7 @@ import type { Caller } from "./caller.ts";
 import { putRequest } from "./kv-client.ts";
 
 export const LEASE_PREFIX = "lease/";
-/** How far from its end a lease is renewed at the last moment, before or behind. */
+/** A last-moment renewal is sent up to this long before or after the lease's expiry. */
 const LAST_MOMENT_MS = 500;
 
 export class Leaseholder {
@@ -20,14 +20,14 @@ export class Leaseholder {
   #stopped = false;
   #lease: LeaseId = 0n;
   #grantCount = 0;
-  /** Seconds, of the lease it has. */
+  /** The TTL of the current lease, in seconds. */
   #ttl = 0;
-  /** Steps left until it lets go. */
+  /** The number of steps left before the client revokes or abandons the lease. */
   #steps = 0;
 
   /**
-   * @param minTtl seconds; shorter leases are not given
-   * @param mostSteps as in the plan
+   * @param minTtl the shortest TTL that the cluster grants, in seconds
+   * @param maxSteps see `WorkloadPlan.leaseSteps`
    */
   constructor(caller: Caller, minTtl: number, maxSteps: number) {
     this.#caller = caller;
@@ -60,26 +60,26 @@ export class Leaseholder {
     if (this.#steps-- <= 0) {
       this.#lease = 0n;
       if (random.chance(0.5)) return this.#caller.call({ type: "leaseRevoke", id }, next);
-      // Half of them expire, and most of these just after its holder was promised time.
+      // The other half of the leases expire, most of them after one final renewal.
       return random.chance(0.7) ? this.#caller.call({ type: "leaseKeepAlive", id }, next) : next();
     }
     const key = `${LEASE_PREFIX}${this.#caller.client}/${random.below(2)}`;
     const choice = random.fraction();
     if (choice < 0.4) return this.#renew();
     if (choice < 0.5) {
-      // It sleeps until about the moment when the lease ends.
+      // Sleep until about the time that the lease expires.
       const sleepMs = 1_000 * this.#ttl + random.between(-LAST_MOMENT_MS, LAST_MOMENT_MS);
       return this.#later(sleepMs, () => this.#renew());
     }
     const put = (overrides: Parameters<typeof putRequest>[2]): void =>
       this.#caller.call({ type: "put", request: putRequest(key, `#${recorder.nextId}#`, overrides) }, next);
     if (choice < 0.7) put({ lease: id });
-    // The key outlives the lease.
+    // A put without a lease detaches the key, which then outlives the lease.
     else if (choice < 0.76) put({});
     else if (choice < 0.8) {
       this.#caller.call({ type: "put", request: putRequest(key, "", { ignoreValue: true }) }, next);
     } else if (choice < 0.85) {
-      // Made anew, it is another key.
+      // A key that is deleted and recreated must not stay attached to the lease.
       const then = random.chance(0.6) ? (): void => put({}) : next;
       this.#caller.call({ type: "deleteRange", request: { key, rangeEnd: "", prevKv: false } }, then);
     } else {

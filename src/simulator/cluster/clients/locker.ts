@@ -1,7 +1,7 @@
 /**
- * A client that takes a lock by the textbook: a key that did not exist, on a lease, whose create revision is the fence;
- * then writes to a resource that refuses smaller fences than it has seen. It believes that it holds the lock as long as
- * its own clock says that the lease lives, which is when somebody else may not get it.
+ * A client that uses the textbook lock recipe: it creates a key attached to a lease, and uses the create revision as
+ * the fencing token. It then writes to a resource that rejects tokens lower than the highest it has seen. The client
+ * may keep writing after its lease has expired.
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import { CompareTarget, type LeaseId } from "../../../shared/wire/kv.ts";
@@ -12,11 +12,11 @@ import { LEASE_PREFIX } from "./leaseholder.ts";
 
 const LOCK = `${LEASE_PREFIX}lock`;
 
-/** The resource: shared by all who compete for the lock. */
+/** The resource that the lock protects, shared by all competing clients. */
 export class GuardedResource {
   highestFence = 0;
 
-  /** Whether it takes the write. */
+  /** Returns true if the write is accepted, or false if its fencing token is stale. */
   write(fence: number): boolean {
     if (fence < this.highestFence) return false;
     this.highestFence = fence;
@@ -83,7 +83,7 @@ export class Locker {
     const { recorder, client } = this.#caller;
     const accepted = this.#resource.write(fence);
     recorder.guardedWrites.push({ lock: LOCK, client, fence, moment: recorder.moment(), accepted });
-    // Some holders fall asleep without renewing: the fence must stop them.
+    // Some holders sleep without renewing the lease. The fencing token must stop their later writes.
     const again = (): void => this.#later(this.#random.between(100, 1_200), () => this.#hold(lease, fence, writes - 1));
     if (this.#random.chance(0.6)) this.#caller.call({ type: "leaseKeepAlive", id: lease }, again);
     else again();
@@ -94,7 +94,7 @@ export class Locker {
   }
 }
 
-/** The revision of a transaction that made the key. */
+/** Returns the fencing token (the transaction's revision) if the lock was acquired, or null otherwise. */
 function fenceOf(outcome: Outcome): number | null {
   if (outcome.type !== "answered" || outcome.result.type !== "txn") return null;
   return outcome.result.result.succeeded ? outcome.revision : null;

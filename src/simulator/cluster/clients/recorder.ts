@@ -1,4 +1,4 @@
-/** Writes down what clients see, in one sequence. */
+/** Records the events that clients observe, in a single total order. */
 
 import type { Call, ClientRequest, EventTime, GuardedWrite, History, Outcome, WatchRecord } from "../history.ts";
 import type { WorldMember } from "../world/member.ts";
@@ -20,7 +20,7 @@ export class Recorder implements History {
     return { at: this.#now(), order: this.#order++ };
   }
 
-  /** The id that the next call will have: its values carry it. */
+  /** The ID of the next call. Clients embed it in the values that the call writes. */
   get nextId(): number {
     return this.calls.length + 1;
   }
@@ -40,7 +40,10 @@ export class Recorder implements History {
     return call;
   }
 
-  /** `by`: who took it, which nobody can say when it is invoked: a process may begin while it is on its way there. */
+  /**
+   * Records the outcome of a call. `servedBy` is not known at invocation, because the member may restart while the
+   * request is in flight.
+   */
   returned(call: Call, outcome: Outcome, servedBy: Pick<Call, "member" | "incarnation">): void {
     call.returned = this.moment();
     call.outcome = outcome;

@@ -1,7 +1,7 @@
 /**
- * A client that watches, writes down what comes, and takes its watch up where it was when the stream breaks. Now and
- * then it stops reading for a while, asks for progress, cancels its watch and listens what else comes, or moves to another
- * member without need.
+ * A client that watches keys, records every response, and resumes the watch when the stream breaks. At random it also
+ * pauses reading, requests progress, cancels the watch and listens for stray responses, or reconnects although the
+ * stream is healthy.
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import { encodeMessage } from "../../../server/member/messages.ts";
@@ -19,13 +19,16 @@ import { KEY_END, KEY_PREFIX } from "./kv-client.ts";
 
 const PATH = "/etcdserverpb.Watch/Watch";
 const RECONNECT_DELAY_MS = 50;
-/** A stream on which nothing comes for so long is given up: its member may be cut off. */
+/** The client abandons a stream that is silent for this long, because the member may be partitioned. */
 const SILENCE_MS = 4_000;
-/** In progress that was asked for. */
+/** The watch ID of a response to a progress request, which applies to the whole stream. */
 const ALL_WATCHES = -1;
-/** A client that wrote down how far it was, now and then, asks again for what it was told behind that. */
+/**
+ * A resumed watch may start up to this many revisions early (exclusive), like a client that saves its position only
+ * occasionally.
+ */
 const MAX_REWIND_REVISIONS = 4;
-/** Who has cancelled a watch listens so long, at most, whether it is really over. */
+/** After a cancellation, the client listens for up to this long to catch stray responses. */
 const LINGER_MS = 1_000;
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
@@ -38,7 +41,7 @@ export class WatchClient {
   #call: LinkCall | null = null;
   #record: Mutable<WatchRecord> | null = null;
   #lastReceivedAt = 0;
-  /** As the member calls the watch; null: it has not said yet. */
+  /** The watch ID assigned by the member, or null until the watch is created. */
   #watchId: bigint | null = null;
 
   constructor(caller: Caller) {
@@ -46,7 +49,7 @@ export class WatchClient {
     this.#random = caller.random;
   }
 
-  /** What it watches, and the revision up to which it was told everything; null: it has no watch now. */
+  /** The current watch and the revision up to which it has received all events, or null if no watch is established. */
   get progress(): { readonly watch: WatchRecord; readonly revision: number } | null {
     return this.#record === null || this.#watchId === null
       ? null
@@ -58,7 +61,7 @@ export class WatchClient {
     this.#scheduleAction();
   }
 
-  /** No more whims: it only watches, and looks elsewhere if its stream breaks. */
+  /** Stops the random actions. The client keeps watching, and still reconnects if its stream breaks. */
   stopRandomActions(): void {
     this.#stopped = true;
     this.#call?.resume();
@@ -112,7 +115,7 @@ export class WatchClient {
     });
   }
 
-  /** 0: from now on. */
+  /** Returns the start revision of the next watch. 0 means the current revision. */
   #startRevision(): number {
     const next = this.#nextRevision;
     return next > 0 && this.#random.chance(0.3) ? Math.max(1, next - this.#random.below(MAX_REWIND_REVISIONS)) : next;
@@ -127,7 +130,7 @@ export class WatchClient {
     if (response.created && !response.canceled) {
       record.messages.push({ type: "created", moment, revision });
       this.#watchId = BigInt(response.watchId);
-      // One that begins now need not be told of what was before.
+      // A watch that starts at the current revision receives no earlier events.
       if (record.startRevision === 0) this.#nextRevision = Math.max(this.#nextRevision, revision + 1);
     }
     if (response.canceled) {
@@ -142,7 +145,7 @@ export class WatchClient {
     }
     if (response.created) return;
     if (response.events.length === 0) {
-      // What is said of the whole stream is not said of a watch that is over.
+      // A progress response for the whole stream does not apply to a canceled watch.
       if (response.watchId === ALL_WATCHES && record.messages.at(-1)?.type === "canceled") return;
       record.messages.push({ type: "progress", moment, revision });
       this.#nextRevision = Math.max(this.#nextRevision, revision + 1);
@@ -151,7 +154,7 @@ export class WatchClient {
     const { events, fragment } = response;
     record.messages.push({ type: "events", moment, revision, fragment, events });
     const last = events.at(-1)?.kv.modRevision ?? 0;
-    // A fragment's revisions may go on in the next message.
+    // After a fragment, the next message may contain more events of the same revision.
     if (!fragment) this.#nextRevision = Math.max(this.#nextRevision, last + 1);
   }
 
@@ -165,14 +168,14 @@ export class WatchClient {
     this.#later(RECONNECT_DELAY_MS, () => this.#open());
   }
 
-  /** What makes a watch interesting. */
+  /** Periodically reconnects a silent stream or performs a random action. */
   #scheduleAction(): void {
     this.#later(this.#random.between(100, 2_000), () => {
       const { timeline } = this.#caller.world;
       const call = this.#call;
       const record = this.#record;
       if (call !== null && record !== null) {
-        // In peace, only a connection that is gone is an excuse for silence.
+        // After the faults have ended, silence justifies a reconnect only if the connection was severed.
         const keepWaiting = this.#stopped && !call.severed;
         if (timeline.now - this.#lastReceivedAt > SILENCE_MS && !keepWaiting) {
           call.cancel();

@@ -1,4 +1,4 @@
-/** All clients of a run. */
+/** The key-value, lease, lock and watch clients of a run. */
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { World } from "../world/world.ts";
 import { Caller } from "./caller.ts";
@@ -31,7 +31,7 @@ export class Workload {
     this.watchers = times(workload.watchers, () => new WatchClient(this.caller()));
   }
 
-  /** A client more: its own number, its own stream of draws. */
+  /** Creates the caller for a new client, with its own ID and PRNG stream. */
   caller(): Caller {
     return new Caller({
       client: ++this.#clients,
@@ -46,7 +46,7 @@ export class Workload {
     for (const client of [...this.#others, ...this.watchers]) client.start();
   }
 
-  /** No new calls; watches go on without whims. */
+  /** Stops issuing calls. Watchers keep watching, but stop their random actions. */
   stop(): void {
     for (const client of this.#others) client.stop();
     for (const watcher of this.watchers) watcher.stopRandomActions();

@@ -1,9 +1,10 @@
 /**
- * Keeps account of whose disk lost or falsified what it had acknowledged, so that faults stay within what a quorum can
- * bear: beyond that no protocol can promise anything, and a failure would say nothing.
+ * Tracks which members' disks have lost or corrupted acknowledged writes, and keeps the damage within what a quorum
+ * tolerates. Beyond that no protocol gives any guarantee, so a failed run would be meaningless.
  *
- * A member counts as damaged from the fault until a later life of it is trusted again and has everything that was committed
- * when it was damaged (the life in which a write went astray does not know of it); one that was removed no longer counts.
+ * A member counts as damaged until a later incarnation is trusted again and has applied everything that was committed
+ * at the time of the fault. It must be a later one, because a running process does not notice a misdirected write. A
+ * removed member does not count.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -14,17 +15,17 @@ import type { World } from "../world/world.ts";
 
 export class DamageBudget {
   readonly #world: World;
-  /** The index that a damaged member must reach, in a life after this one. */
+  /** For each damaged member, the index that it must apply and the incarnation in which it was damaged. */
   readonly #damaged = new Map<WorldMember, { readonly index: number; readonly incarnation: number }>();
 
-  /** Whose removal was asked for. One that was given up may still be made. */
+  /** Members whose removal was requested. An abandoned request may still take effect. */
   readonly #leaving = new Set<MemberId>();
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** Ids of those that vote, by the committed membership. */
+  /** The IDs of the voters in the committed membership. */
   get voters(): readonly MemberId[] {
     const { members } = this.#world.observer.truth.keyspace;
     return members
@@ -38,7 +39,7 @@ export class DamageBudget {
     return this.#damaged.has(member);
   }
 
-  /** Whether this member's disk may be damaged, too, without losing what was promised. */
+  /** Returns true if this member's disk can also be damaged without losing committed data. */
   canDamage(member: WorldMember): boolean {
     this.#dropRecovered();
     if (this.#damaged.has(member)) return false;
@@ -50,12 +51,18 @@ export class DamageBudget {
     );
   }
 
-  /** Its removal is asked for from now on: those that stay may have to do without it, sooner or later. */
+  /**
+   * Records that the member's removal was requested. The remaining voters may have to form a quorum without it at any
+   * later time.
+   */
   markLeaving(member: WorldMember): void {
     this.#leaving.add(member.id);
   }
 
-  /** All sets of voters that may have to agree: as committed, and as anybody's log says or may say yet. */
+  /**
+   * Returns every voter set that may need a quorum: the committed one, those in any member's log, and each of these
+   * without the leaving members.
+   */
   #voterSets(): (readonly MemberId[])[] {
     const sets: (readonly MemberId[])[] = [this.voters];
     for (const { engine } of this.#world.observer.properties.members.values()) {
@@ -64,14 +71,18 @@ export class DamageBudget {
     return [...sets, ...sets.map((voters) => voters.filter((id) => !this.#leaving.has(id)))];
   }
 
-  /** @param shows whether what is left on the disk tells that something is gone. */
+  /**
+   * Marks a member as damaged.
+   *
+   * @param detectable whether the loss can be detected from what remains on the disk
+   */
   damage(member: WorldMember, detectable: boolean): void {
     this.#damaged.set(member, { index: this.#world.observer.truth.index, incarnation: member.incarnations });
     member.damaged = true;
     this.#world.observer.lost(member, detectable);
   }
 
-  /** Whether the cluster still stands if one voter goes for good. */
+  /** Returns true if the remaining voters would tolerate the current damage after this member is removed. */
   canRemove(member: WorldMember): boolean {
     this.#dropRecovered();
     const { voters } = this;
@@ -80,7 +91,10 @@ export class DamageBudget {
     return this.#damagedAmong(remaining) <= faultTolerance(remaining.length, this.#world.quorums);
   }
 
-  /** Voters that were added and have not been there yet: they can't join while those that have the entry can't commit. */
+  /**
+   * Counts voters that were added but have never started. They cannot join until the existing members can commit their
+   * addition.
+   */
   #neverStarted(voters: readonly MemberId[]): number {
     return voters.filter((id) => this.#world.byId(id) === null).length;
   }

@@ -7,7 +7,7 @@ import { damageFile } from "./damage.ts";
 const TRIALS = 200;
 const LARGE_ENTRY_BYTES = 6_000;
 
-/** A log whose last batch is long, left by a killed process. */
+/** Returns the files of a killed process whose log ends with a large batch. */
 async function files(): Promise<Map<string, Uint8Array>> {
   const machine = new Machine(1);
   const { storage } = await machine.open({ segmentBytes: 65_536 });
@@ -20,7 +20,7 @@ async function files(): Promise<Map<string, Uint8Array>> {
   return new Map(machine.disk.files.map((path) => [path, machine.contentOf(path)]));
 }
 
-test("damage is left out only where it looks like a write that was cut short, however long that was", async () => {
+test("injected damage is never mistaken for a torn write, even if the last batch is large", async () => {
   const written = await files();
   const random = new SeededRandom(1);
   let damaged = 0;

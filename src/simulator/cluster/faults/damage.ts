@@ -1,21 +1,22 @@
 /**
- * Damages files of a data directory while nobody uses them.
+ * Injects damage into the files of a data directory.
  *
- * Left out is what no storage of this kind can notice, and what its documentation says so of
- * (`docs/internals/storage.md`): damage to the very last batch of the log, which looks like a write that was never
- * finished (unless the process had ended in peace), and the loss of both the log's newest file and all trace of it.
+ * Damage that this kind of storage cannot detect is excluded, as documented in `docs/internals/storage.md`. One case is
+ * damage to the last batch of the log, which looks like a torn write unless the process shut down cleanly. The other is
+ * the loss of the newest log file together with every record of its existence.
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import { lastBatchOffset } from "../../../server/persistence/last-batch.ts";
 import type { VirtualDisk } from "../../virtual/disk.ts";
 
 const SECTOR_BYTES = 512;
-/** Where the last batch of the log may be damaged, it is so often. */
+/** The probability of targeting the last batch of the log, when that is allowed. */
 const TAIL_PROBABILITY = 0.5;
 
 /**
- * Flips bits in one file; says what it did, or null: there is nothing to damage. `ended`: the process had come to a clean
- * end, so that the end of the log is vouched for, too.
+ * Flips bits in one file. Returns a description of the damage, or null if there is nothing to damage.
+ *
+ * @param cleanShutdown whether the process shut down cleanly, in which case damage to the last batch is detectable too
  */
 export function damageFile(
   disk: VirtualDisk,
@@ -24,7 +25,7 @@ export function damageFile(
   cleanShutdown: boolean,
 ): string | null {
   const candidates = damageable(disk, cleanShutdown);
-  // Only the hint at the log's tail can tell of its last batch, which few draws from everywhere would hit.
+  // Only the tail hint can reveal damage to the last batch, and a uniform choice would rarely hit that batch.
   const tail = candidates.find(({ lastBatchAt }) => lastBatchAt !== null && random.chance(TAIL_PROBABILITY));
   const chosen = tail ?? candidates[random.below(Math.max(1, candidates.length))];
   if (chosen === undefined) return null;
@@ -43,9 +44,9 @@ export function damageFile(
 }
 
 /**
- * One write of the log, a sector of it, is found `bytes` further on, and its own place as it was before; says where, or
- * null: too little was written. Not the last ones: that would look as if they had never been made, and one vote that is
- * lost without a trace makes two leaders.
+ * Simulates a misdirected write: moves one sector of the log `bytes` further on and zeroes its original location.
+ * Returns a description, or null if the log is too short. The last batch is excluded: it would look as if it had never
+ * been written, and a vote that is lost undetectably can produce two leaders.
  */
 export function misdirectWrite(disk: VirtualDisk, random: SeededRandom, bytes: number): string | null {
   const distance = Math.ceil(bytes / SECTOR_BYTES);
@@ -75,13 +76,13 @@ export function loseFile(disk: VirtualDisk, random: SeededRandom): string | null
 
 interface Damageable {
   readonly path: string;
-  /** The part that may be damaged, from the beginning. */
+  /** The length of the file prefix that may be damaged. */
   readonly bytes: number;
-  /** Where the log's last batch begins, if it is here and not spared. */
+  /** The offset of the log's last batch, or null if it is in another file or must not be damaged. */
   readonly lastBatchAt: number | null;
 }
 
-/** `lastToo`: the last batch of the log is not spared. */
+/** Lists the files that may be damaged. The log's last batch is excluded unless `includeLastBatch` is set. */
 function damageable(disk: VirtualDisk, includeLastBatch: boolean): Damageable[] {
   const found: Damageable[] = [];
   const paths = [...disk.files].sort();
@@ -101,7 +102,7 @@ function damageable(disk: VirtualDisk, includeLastBatch: boolean): Damageable[] 
   return found;
 }
 
-/** Without the zeros that a segment is prepared with. */
+/** Returns the length without the trailing zeros of a preallocated segment. */
 function usedBytes(content: Uint8Array): number {
   let end = content.length;
   while (end > 0 && content[end - 1] === 0) end--;

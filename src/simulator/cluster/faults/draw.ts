@@ -1,22 +1,22 @@
-/** Draws the faults of a run: which kinds at all, how dense, when, to whom, how long. */
+/** Generates the random faults of a run: which kinds occur, how often, when, on which member and for how long. */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { Fault, FaultKind, Target } from "./fault.ts";
 
 /**
- * How a kind is drawn: how likely a run has it, how long it lasts, and what `amount` means. Times are those of a cluster
- * with an election timeout of a second; with others they are in proportion.
+ * The parameters for generating one kind of fault. Times assume an election timeout of 1 s, and are scaled for other
+ * timeouts.
  */
 interface Profile {
-  /** The chance that a run has this kind at all. */
+  /** The probability that a run includes this kind. */
   readonly probability: number;
-  /** How often it is chosen among the kinds that a run has. */
+  /** The relative frequency among the kinds that the run includes. */
   readonly weight: number;
   readonly forMs: readonly [number, number];
-  /** `amount` is a time. */
+  /** Set if `amount` is a duration, and is therefore scaled too. */
   readonly timed?: true;
   readonly amount?: (random: SeededRandom, members: number) => number;
   readonly target?: (random: SeededRandom, members: number) => Target;
-  /** Smallest cluster in which it means anything, or that can bear it. */
+  /** The smallest cluster in which this fault is meaningful and tolerable. */
   readonly members: number;
 }
 
@@ -25,11 +25,11 @@ const between =
   (random: SeededRandom): number =>
     random.between(low, high);
 
-/** A quarter of the faults hit the leader, wherever it is then: it has the most to lose. */
+/** Targets the current leader 45% of the time, because faults on the leader have the most impact. */
 const mostlyLeader = (random: SeededRandom, members: number): Target =>
   random.chance(0.45) ? "leader" : random.chance(0.2) ? "follower" : random.below(members);
 
-/** At least one member on each side, drawn as bits. */
+/** Returns a random bitmask that splits the members into two non-empty sides. */
 const randomSides = (random: SeededRandom, members: number): number => 1 + random.below(2 ** members - 2);
 
 const profiles: { readonly [kind in FaultKind]: Profile } = {
@@ -90,11 +90,12 @@ const profiles: { readonly [kind in FaultKind]: Profile } = {
   replace: { probability: 0.15, weight: 1, forMs: [50, 1_000], members: 3 },
 };
 
-/** Time at the start without faults, so that there is a cluster; the next two, from the end of one fault to the next. */
+/** The maximum fault-free time at the start of a run, which lets the cluster form. */
 const QUIET_MS = 1_500;
+/** Bounds on the mean interval between the starts of consecutive faults. */
 const MIN_PAUSE_MS = 150;
 const MAX_PAUSE_MS = 2_500;
-/** In some runs all lasts so many times as long: long enough for what waits for connections, not for elections. */
+/** In some runs all faults last this many times longer, to trigger connection timeouts as well as election timeouts. */
 const STRETCH = 4;
 const STRETCH_PROBABILITY = 0.15;
 
@@ -102,7 +103,7 @@ export interface FaultDrawOptions {
   readonly members: number;
   readonly durationMs: number;
   readonly electionMs: number;
-  /** Only these kinds, each surely; null: as drawn. */
+  /** Enables exactly these kinds, if the cluster is large enough. Null: the kinds are chosen at random. */
   readonly only: readonly FaultKind[] | null;
 }
 

@@ -1,25 +1,28 @@
 /**
- * The faults of a run as data: drawn before it begins, so that they can be printed, replayed, and left out one by one
- * when a failure is made smaller.
+ * The faults of a run as data. They are generated before the run starts, so they can be printed, replayed, and removed
+ * one by one to shrink a failure.
  */
 
-/** Which member: a slot (0 is the first), or a role that is looked up when the fault begins. */
+/** The member to target: a zero-based slot, or a role that is resolved when the fault starts. */
 export type Target = number | "leader" | "follower";
 
-/** What happens, from when, to whom, how long. `amount` is what its kind says. */
+/** One scheduled fault. The meaning of `amount` depends on the kind: see `faultKinds`. */
 export interface Fault {
   readonly kind: FaultKind;
-  /** Milliseconds of true time since the start. */
+  /** The start time, in ms of simulator time since the run began. */
   readonly at: number;
-  /** How long it lasts; 0 for what happens once. */
+  /** The duration, or 0 for an instantaneous fault. */
   readonly forMs: number;
   readonly target: Target;
-  /** Of faults between two members: the other one. Of a partition: bit n says which side slot n is on. */
+  /**
+   * The slot of the second member, for faults that involve two. Partitions use `amount` instead: bit n gives the side
+   * of slot n.
+   */
   readonly other: number;
   readonly amount: number;
 }
 
-/** In words, for people: what each kind does. */
+/** A human-readable description of each kind of fault. */
 export const faultKinds = {
   partition: "the network splits in two, dropping all traffic between the sides",
   oneWayPartition: "traffic from the target's side of a partition is dropped; the reverse direction works",

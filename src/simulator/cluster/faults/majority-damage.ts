@@ -1,6 +1,6 @@
 /**
- * Damages the disks of a majority, which no protocol survives by itself, and checks that recovery destroys nothing and
- * that `quorate repair` is right about what is left.
+ * Damages the disks of a majority, which no protocol survives unaided. Checks that recovery destroys no data and that
+ * `quorate repair` reports correctly what remains.
  *
  * It works on copies of the disks as they are at the end of the faults, with their unfinished writes and diverging logs.
  * The copies run in a separate network, so the run itself continues unchanged.
@@ -27,7 +27,10 @@ const PROBABILITY = 0.3;
 const SALVAGE_WITHIN_MS = 60_000;
 const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** Runs in some seeds. Earlier damage that is not repaired yet rules it out, because the two could hide each other. */
+/**
+ * Runs for a fraction of the seeds. Skipped if earlier damage is still unrepaired, because the two could mask each
+ * other.
+ */
 export async function damageMajority(world: World): Promise<void> {
   const random = new SeededRandom(world.plan.seed ^ 0x6d616a6f);
   if (!random.chance(PROBABILITY) || world.observer.truth.index === 0 || world.members.some(({ damaged }) => damaged))
@@ -61,7 +64,7 @@ interface Examined extends Pick<Rebuilt, "applied" | "isComplete"> {
   readonly intact: readonly number[];
 }
 
-/** Checks that a repair yields a state of the real history, and is complete if it says so. */
+/** Checks that a repair yields a state of the reference history, and is complete if it claims to be. */
 async function examine(world: World, copy: ClusterCopy, when: string): Promise<Examined> {
   const { truth } = world.observer;
   const { applied, isComplete, unconfirmed } = rebuild(await copy.salvage(), { skipMissing: false });
@@ -104,7 +107,7 @@ class ClusterCopy {
     }
   }
 
-  /** One fault each, on more than half of the disks. */
+  /** Injects one fault into each disk of a majority. */
   damage(): void {
     const random = this.#random;
     const spared = random.below(Math.ceil(this.#members.length / 2));
@@ -120,7 +123,7 @@ class ClusterCopy {
     }
   }
 
-  /** The power fails during recovery, or after the members have had time to elect a leader. */
+  /** Runs the members, then cuts the power either during recovery or after they have had time to elect a leader. */
   async runUntilPowerLoss(): Promise<void> {
     const { tuning, electionMs } = this.#world.plan.cluster;
     const server = { addresses: [], metricsAddresses: [], close: (): Promise<void> => Promise.resolve() };
@@ -128,7 +131,7 @@ class ClusterCopy {
       this.#world.resetDiskLatency({ machine });
       const { environment, process } = machine.boot(quiet);
       const parts = { environment, engines, tuning, openServer: async () => server };
-      // A member may refuse to start. What counts is what it leaves on its disk.
+      // A member may refuse to start. Only what it leaves on its disk matters.
       process.enter(() => void assemble(original.options, parts).catch(() => undefined));
     }
     await this.#timeline.run(this.#random.between(0, this.#random.chance(0.3) ? 100 : 3 * electionMs));

@@ -1,4 +1,4 @@
-/** Carries out the faults of a plan, each when its time has come, and ends those that last. */
+/** Injects each fault of a plan at its scheduled time, and reverts it when its duration has elapsed. */
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { WorldMember } from "../world/member.ts";
 import type { World } from "../world/world.ts";
@@ -7,14 +7,16 @@ import { DamageBudget } from "./damage-budget.ts";
 import { describeFault, type Fault } from "./fault.ts";
 import { Operator } from "./operator.ts";
 
-/** Messages are late by up to this, in elections, when they are mangled. */
+/** The maximum delay that the `mangle` fault adds to a message, in election timeouts. */
 const MANGLE_DELAY_ELECTIONS = 1.5;
-/** A process whose disk is to be damaged ends in peace so often, if it can within this time. */
+/**
+ * The probability that a member is shut down cleanly before its disk is damaged. It gets `SHUTDOWN_GRACE_MS` to stop.
+ */
 const CLEAN_SHUTDOWN_PROBABILITY = 0.6;
 const SHUTDOWN_GRACE_MS = 400;
-/** Between two times that a firewall forgets. */
+/** The maximum interval at which the simulated firewall drops its connection state. */
 const MAX_FORGET_INTERVAL_MS = 20;
-/** Voters and learners that a run may add to those it began with. */
+/** The maximum number of voters and learners that a run may add. */
 const MAX_ADDED_MEMBERS = 3;
 
 export class Nemesis {
@@ -22,9 +24,9 @@ export class Nemesis {
   readonly operator: Operator;
   readonly #world: World;
   readonly #random: SeededRandom;
-  /** How many faults of each kind began. */
+  /** The number of faults injected so far, by kind. */
   readonly injected: Map<string, number> = new Map();
-  /** What undoes the faults that last, in the order in which they began. */
+  /** The undo functions of the active faults, in start order. */
   readonly #active = new Set<() => void>();
   #added = 0;
   #stopped = false;
@@ -36,7 +38,7 @@ export class Nemesis {
     this.operator = new Operator(world);
   }
 
-  /** Plans all faults. */
+  /** Schedules all faults of the plan. */
   start(): void {
     for (const fault of this.#world.plan.faults) {
       this.#world.timeline.at(fault.at, () => {
@@ -45,13 +47,13 @@ export class Nemesis {
     }
   }
 
-  /** No fault begins any more; those that last go on. */
+  /** Stops injecting new faults. Active faults continue. */
   end(): void {
     this.#stopped = true;
     this.operator.stop();
   }
 
-  /** Ends all faults that last. */
+  /** Reverts all active faults. */
   heal(): void {
     for (const undo of this.#active) undo();
   }
@@ -72,7 +74,7 @@ export class Nemesis {
     return followers[this.#random.below(Math.max(1, followers.length))] ?? null;
   }
 
-  /** False: it could not be done, or must not be. */
+  /** Injects a fault. Returns false if it is impossible or not allowed in the current state. */
   #inject(fault: Fault, member: WorldMember, other: WorldMember): boolean {
     const { forMs, amount } = fault;
     const { members, network } = this.#world;
@@ -145,7 +147,10 @@ export class Nemesis {
     }
   }
 
-  /** What needs the operator. One thing at a time. */
+  /**
+   * Starts a membership change through the operator. Returns false if another is in progress or the change is not
+   * allowed.
+   */
   #changeMembership(fault: Fault, member: WorldMember): boolean {
     const { operator, damageBudget } = this;
     if (operator.busy) return false;
@@ -183,14 +188,14 @@ export class Nemesis {
     this.#world.trace.note("nemesis", `${member.name} has lost its disk`);
     this.damageBudget.markLeaving(member);
     this.operator.remove(member, (removed) => {
-      // Its machine is gone, whatever became of its removal.
+      // The machine stays down whether or not the removal succeeded.
       if (removed) member.state = "removed";
       if (removed) this.operator.addLearner(done);
       else done();
     });
   }
 
-  /** Undone after `forMs`, or when all is healed. Always true. */
+  /** Runs `undo` after `forMs`, or earlier if `heal` is called. Always returns true. */
   #undoAfter(forMs: number, undo: () => void): boolean {
     const once = (): void => {
       if (!this.#active.delete(once)) return;
@@ -203,7 +208,7 @@ export class Nemesis {
 
   // ── Network ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Blocks bytes one way on each of these; returns what undoes it. */
+  /** Blocks traffic in each given direction, and returns a function that unblocks it. */
   #block(directions: readonly (readonly [WorldMember, WorldMember])[]): () => void {
     const { network } = this.#world;
     for (const [from, to] of directions) network.block(from.machine.host, to.machine.host);
@@ -234,7 +239,10 @@ export class Nemesis {
     return this.#block(others.flatMap((other) => [[member, other] as const, [other, member] as const]));
   }
 
-  /** In a large cluster the member stays connected to one peer, which may still follow it after the others have moved on. */
+  /**
+   * In a large cluster the member stays connected to one peer, which may still follow it after the others have elected
+   * a new leader.
+   */
   #isolateMigrating(member: WorldMember, peer: WorldMember): () => void {
     if (this.#world.plan.cluster.members < 5) return this.#isolate(member);
     return this.#partition((1 << member.slot) | (1 << peer.slot), false);
@@ -273,7 +281,10 @@ export class Nemesis {
     });
   }
 
-  /** A firewall begins anew, which breaks what there is or not, and for a while forgets what it sees. */
+  /**
+   * Simulates a firewall restart. It may reset the existing connections, and for `forMs` it keeps dropping its
+   * connection state.
+   */
   #forget(member: WorldMember, forMs: number): boolean {
     const { network, members } = this.#world;
     const { host } = member.machine;
@@ -399,7 +410,7 @@ export class Nemesis {
     return true;
   }
 
-  /** A write of some time ago turns out to have landed elsewhere; the process will know at its next start. */
+  /** Makes an earlier write appear at the wrong offset. The member detects this only at its next start. */
   #misdirect(member: WorldMember, bytes: number): boolean {
     if (!this.damageBudget.canDamage(member) || !member.up) return false;
     const description = misdirectWrite(member.machine.disk, this.#random, bytes);
@@ -409,7 +420,7 @@ export class Nemesis {
     return true;
   }
 
-  /** The process ends, in peace or not, its disk is damaged while it is down, and it starts again. */
+  /** Stops or kills the member, damages its disk while it is down, and restarts it. */
   #damage(fault: Fault, member: WorldMember): boolean {
     if (!this.damageBudget.canDamage(member) || member.state === "refusing" || member.id === 0n) return false;
     member.supervised = false;
@@ -429,7 +440,7 @@ export class Nemesis {
     });
   }
 
-  /** @param ended its process has come to a clean end. */
+  /** @param cleanShutdown whether the process shut down cleanly */
   #corruptDisk({ kind, amount }: Fault, member: WorldMember, cleanShutdown: boolean): void {
     member.die(false);
     const { disk } = member.machine;

@@ -1,4 +1,4 @@
-/** The person who runs the cluster: adds, promotes, removes and replaces members, and asks again when it did not work. */
+/** A simulated operator that adds, promotes, removes and replaces members, and retries changes that fail. */
 
 import { isError } from "../../../errors.ts";
 import type { Replica } from "../../../server/replica/interface.ts";
@@ -6,14 +6,14 @@ import type { WorldMember } from "../world/member.ts";
 import type { World } from "../world/world.ts";
 
 const RETRY_DELAY_MS = 400;
-/** Then a new voter is started, whatever was answered to its addition. */
+/** A new voter is started after this time, even if the request to add it has had no response. */
 const VOTER_START_DELAY_MS = 2_000;
-/** Then the change is given up. */
+/** A change is abandoned after this many attempts. */
 const MAX_ATTEMPTS = 40;
 
 export class Operator {
   readonly #world: World;
-  /** Changes under way: one at a time, as a careful person would. */
+  /** True while a membership change is in progress. The operator makes only one at a time. */
   busy = false;
   #stopped = false;
 
@@ -21,7 +21,7 @@ export class Operator {
     this.#world = world;
   }
 
-  /** Begins nothing new, and gives up what is under way. */
+  /** Starts no further attempts, and abandons the change in progress. */
   stop(): void {
     this.#stopped = true;
   }
@@ -30,7 +30,7 @@ export class Operator {
     const slot = this.#world.members.length;
     const peerUrls = [this.#world.peerUrl(slot)];
     const joined = this.#world.join();
-    // In a cluster of one there is no answer before the second member runs.
+    // In a single-member cluster, the request gets no response until the second member is running.
     this.#world.later(VOTER_START_DELAY_MS, () => joined.start());
     this.#change(
       `add voter m${slot}`,
@@ -85,13 +85,16 @@ export class Operator {
     );
   }
 
-  /** It is started whatever was answered: its addition may be in the log, and in a cluster of two only it can commit that. */
+  /**
+   * Starts the member regardless of the response. Its addition may be in the log, and a two-member cluster cannot
+   * commit without it.
+   */
   #startMember(member: WorldMember, then: () => void): void {
     member.start();
     then();
   }
 
-  /** Committed, whatever an answer said: an attempt that timed out may have worked. */
+  /** Returns true if the member's addition is committed. An attempt that timed out may still have succeeded. */
   #isMember(member: WorldMember): boolean {
     const url = this.#world.peerUrl(member.slot);
     return this.#world.observer.truth.keyspace.members.list().some(({ peerUrls }) => peerUrls.includes(url));
@@ -133,7 +136,7 @@ export class Operator {
           (error: unknown) => retryOnce(isError(error) ? error.message : String(error)),
         );
       });
-      // Its process may die, or stand still, without an answer.
+      // The leader may crash or be paused, and never respond.
       world.later(10 * RETRY_DELAY_MS, () => retryOnce("no response"));
     };
     attempt();

@@ -21,7 +21,7 @@ export function withFastPaths(seed: number, drawn: Omit<ClusterPlan, keyof FastP
 
 /** A segment is reused only after several were filled, and then released by a snapshot. */
 function withSegmentReuse(cluster: ClusterPlan, random: SeededRandom): ClusterPlan {
-  // A short `busyMs` lets kept segments expire while the log is still in use.
+  // A short `busyMs` lets retained segments expire while the log is still in use.
   const segmentReuse = { batchBytes: 0, busyMs: pick(random, [1_000, 30_000, 30_000]) };
   return {
     ...cluster,

@@ -1,4 +1,4 @@
-/** What a seed stands for when programs use recipes: drawn from a stream of its own, beside the plan of the cluster. */
+/** Generates the plan of the recipes workload. It has its own PRNG stream, separate from that of the cluster plan. */
 
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { pick } from "./pick.ts";
@@ -12,7 +12,9 @@ import {
   recipeNames,
 } from "./recipe-plan.ts";
 
-/** Two clocks may differ by this share before a session may end later for its program than for the cluster. */
+/**
+ * The maximum relative clock drift. With more, a session could expire on the cluster before it expires on its client.
+ */
 const CLOCK_DRIFT = 0.0099;
 const DURATIONS_MS = [3_000, 4_000, 4_000, 6_000, 8_000, 12_000];
 
@@ -20,7 +22,7 @@ interface Profile {
   readonly probability: number;
   readonly weight: number;
   readonly forMs: readonly [number, number];
-  /** `forMs` is in sessions' times to live, not in ms. */
+  /** Set if `forMs` is in session TTLs instead of ms. */
   readonly inTtls?: true;
   readonly amount?: readonly [number, number];
 }
@@ -42,12 +44,15 @@ const profiles: { readonly [kind in DrawnKind]: Profile } = {
   clockRate: { probability: 0.3, weight: 1, forMs: [2_000, 10_000], amount: [1 - CLOCK_DRIFT, 1 + CLOCK_DRIFT] },
 };
 
-/** Time with faults, in ms. Sessions live for whole seconds. */
+/**
+ * Returns the duration of the fault phase in ms. It is longer than in key-value runs, because session TTLs are whole
+ * seconds.
+ */
 export function recipeDurationMs(seed: number, override: number | undefined): number {
   return override ?? pick(new SeededRandom(seed ^ 0x64757261), DURATIONS_MS);
 }
 
-/** What the plan of a seed becomes with programs in it that use recipes. */
+/** Adds client processes that use the recipes to a plan. */
 export function withRecipes(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed ^ 0x72656369);
   return withClientProcesses(
@@ -56,11 +61,11 @@ export function withRecipes(plan: Plan): Plan {
   );
 }
 
-/** Programs in place of plain clients. */
+/** Replaces the plan's key-value clients with client processes that run the library. */
 export function withClientProcesses(plan: Plan, recipes: RecipePlan): Plan {
   return {
     ...plan,
-    // Room for all: what is full refuses writes, which is not what recipes are tried by.
+    // Use a large quota. A full cluster rejects writes, which is not what this workload tests.
     cluster: { ...plan.cluster, quotaBytes: 64 << 20 },
     workload: { ...plan.workload, clients: 0, watchers: 0, readers: 0, leaseholders: 0, lockers: 0 },
     faults: plan.faults.map((fault) =>
@@ -70,13 +75,13 @@ export function withClientProcesses(plan: Plan, recipes: RecipePlan): Plan {
   };
 }
 
-/** The members' clocks may be wrong by more than a session bears. */
+/** Clamps a member's clock rate, because the cluster plan allows more drift than sessions tolerate. */
 function clampClockRate(rate: number): number {
   return 1 + Math.max(-CLOCK_DRIFT, Math.min(CLOCK_DRIFT, rate - 1));
 }
 
 interface ClientDrawOptions {
-  /** What there is to do; each program does all that is drawn of it. */
+  /** The operations to choose from. Every client runs all of the chosen ones. */
   readonly names: readonly OperationName[];
   readonly maxClients: number;
 }
@@ -145,7 +150,7 @@ function drawClientFaults(
       at,
       forMs: random.between(...forMs) * (inTtls === true ? ttlMs : 1),
       target: random.below(programs),
-      // Often all of them.
+      // 40% of the faults affect the links to all members.
       members: random.chance(0.4) ? 2 ** 16 - 1 : 1 + random.below(2 ** members - 1),
       amount: amount === undefined ? 0 : random.between(...amount),
     });

@@ -43,7 +43,7 @@ export function withThreePhase(plan: Plan): Plan {
     ...drawDatabaseFaults(random, transactions, durationMs),
     ...drawPartitions(random, drawn.programs, vaults, durationMs),
   ];
-  // Clients need the cluster once before their first transaction.
+  // Delay the cluster's faults, because clients must reach the cluster once before their first transaction.
   const delayed = plan.faults.map((fault): Fault => ({ ...fault, at: (durationMs + fault.at) / 2 }));
   return withClientProcesses(
     { ...plan, cluster: { ...cluster, chunking: false, snapshotCount: 100_000 }, faults: delayed },
@@ -51,7 +51,7 @@ export function withThreePhase(plan: Plan): Plan {
   );
 }
 
-/** A sequence of partitions, at least one. Each divides the programs and the participants into two sides. */
+/** A sequence of partitions, at least one. Each divides the clients and the participants into two sides. */
 function drawPartitions(random: SeededRandom, programs: number, vaults: number, durationMs: number): ClientFault[] {
   const faults: ClientFault[] = [];
   for (let at = random.between(0, durationMs / 4); at < durationMs; ) {

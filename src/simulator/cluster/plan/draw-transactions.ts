@@ -1,4 +1,4 @@
-/** What a seed stands for when programs change several places together: drawn from a stream of its own. */
+/** Generates the plan of the distributed transactions workload, from its own PRNG stream. */
 
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
@@ -16,7 +16,7 @@ import { type TransactionPlan, transactionNames } from "./transaction-plan.ts";
 const DATABASE_FAULTS: readonly DatabaseFaultKind[] = ["crashVault", "killVault", "pauseVault"];
 const MAX_OUTAGE_MS = 3_000;
 
-/** What the plan of a seed becomes with programs in it that use transactions over several places. */
+/** Adds client processes that run distributed transactions to a plan. */
 export function withTransactions(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed ^ 0x7478_6e73);
   const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, {
@@ -52,7 +52,7 @@ export function drawTransactions(random: SeededRandom): TransactionPlan {
   };
 }
 
-/** A way may be bad to members, to vaults, or to both. */
+/** Returns the bitmask of hosts that a network fault affects: members, simulated databases, or both. */
 function drawAffectedHosts(random: SeededRandom, { members }: ClientFault, { vaults }: TransactionPlan): number {
   const databaseBits = (1 + random.below(2 ** vaults - 1)) << FIRST_DATABASE_BIT;
   const memberBits = members & ALL_MEMBERS_MASK;

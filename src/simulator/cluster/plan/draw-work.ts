@@ -1,4 +1,4 @@
-/** What a seed stands for when programs use queues, tasks and schedules: drawn from a stream of its own. */
+/** Generates the plan of the workload for queues, tasks and schedules, from its own PRNG stream. */
 
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
@@ -7,13 +7,14 @@ import type { Plan } from "./plan.ts";
 import type { RecipePlan } from "./recipe-plan.ts";
 import { type WorkPlan, workNames } from "./work-plan.ts";
 
-/** Above what a message may have in one piece (64 KiB). */
+/** Larger than the 64 KiB above which a message is split into chunks. */
 const LARGE_BYTES = 70_000;
 
-/** What the plan of a seed becomes with programs in it that work for each other. */
+/** Adds client processes that use queues, tasks and schedules to a plan. */
 export function withWork(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed ^ 0x71756575);
-  // Each receives beside what it sends, and a message is several transactions.
+  // Use longer pauses than for recipes: each client both sends and receives, and each message takes several
+  // transactions.
   const pace = { thinkMs: pick(random, [100, 300, 1_000]), holdMs: pick(random, [2, 20, 100, 300]) };
   const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: workNames, maxClients: 3 });
   const recipes = { ...programs, ...pace, work: drawWork(random) };

@@ -1,6 +1,7 @@
 /**
- * What a seed stands for. Which faults occur, how often, and how small the members' limits are is itself drawn (swarm
- * testing, Groce et al. 2012): a run without crashes reaches states that a run with all faults at once never sees.
+ * Generates the plan of a run from its seed. The kinds of faults, their frequency and the members' limits are
+ * themselves random (swarm testing, Groce et al. 2012): a run without crashes reaches states that a run with every kind
+ * of fault never does.
  */
 
 import { engines } from "../../../server/consensus/engines.ts";
@@ -18,31 +19,32 @@ import { pick } from "./pick.ts";
 import type { ClusterPlan, Plan } from "./plan.ts";
 import type { WorkloadPlan } from "./workload-plan.ts";
 
-/** What is given instead of drawn. */
+/** Settings that override the random choices. */
 export interface PlanOptions {
   readonly engine?: string;
-  /** At most as many as there are members. */
+  /** Capped at the number of members. */
   readonly phase2Quorum?: number;
   readonly members?: number;
-  /** Time with faults, in ms. */
+  /** The duration of the fault phase, in ms. */
   readonly durationMs?: number;
-  /** Only these kinds of faults; none: a run without faults. */
+  /** Enables only these kinds of faults. An empty list gives a run without faults. */
   readonly faults?: readonly FaultKind[];
-  /** Only these of the drawn faults, by their place in the plan: how a failure is made smaller. */
+  /** Keeps only the generated faults at these indexes. Used to shrink a failure. */
   readonly keep?: readonly number[];
-  /** Programs that use recipes, in place of plain clients. */
+  /** Runs client processes that use the recipes, instead of key-value clients. */
   readonly recipes?: boolean;
-  /** Programs that use queues, tasks and schedules. Not together with others. */
+  /** Runs client processes that use queues, tasks and schedules. Excludes the other workloads. */
   readonly work?: boolean;
-  /** Programs that change several places together. Not together with others. */
+  /** Runs client processes that use distributed transactions. Excludes the other workloads. */
   readonly transactions?: boolean;
-  /** Programs that use three-phase commit. Excludes the other workloads. */
+  /** Runs client processes that use three-phase commit. Excludes the other workloads. */
   readonly threePhase?: boolean;
 }
 
 /**
- * Time with faults, in ms. Many short runs find more than few long ones for the same money: what a run draws matters more
- * than how long it goes on. Leases, which live for whole seconds, need the longer ones.
+ * Durations of the fault phase, in ms. For the same CPU time, many short runs find more bugs than a few long ones,
+ * because the configuration matters more than the duration. Leases need the longer runs, because TTLs are whole
+ * seconds.
  */
 const DURATIONS_MS = [1_000, 1_500, 2_000, 2_000, 3_000, 3_000, 4_000, 5_000, 8_000, 15_000];
 const KIB = 1024;
@@ -50,7 +52,7 @@ const MIB = 1024 * KIB;
 
 export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
   const options = overrides.threePhase === true ? { ...THREE_PHASE_DEFAULTS, ...overrides } : overrides;
-  // Separate streams: what one part draws does not shift the others.
+  // Each part of the plan has its own PRNG stream, so a change to one part does not affect the others.
   const clusterRandom = new SeededRandom(seed ^ 0x636c7573);
   const workloadRandom = new SeededRandom(seed ^ 0x776f726b);
   const faultRandom = new SeededRandom(seed ^ 0x6661756c);
@@ -74,7 +76,7 @@ function clientWorkloadOf({ recipes, work, transactions, threePhase }: PlanOptio
   return transactions === true ? withTransactions : null;
 }
 
-/** How many faults there are to leave out: the members', and behind them the programs'. */
+/** Returns the number of faults that `keep` can select from. Member faults are numbered first, then client faults. */
 export function faultCount({ faults, recipes }: Plan): number {
   return faults.length + (recipes?.faults.length ?? 0);
 }
@@ -91,7 +93,7 @@ function withFaults(plan: Plan, keep: readonly number[]): Plan {
   };
 }
 
-/** Where there is a choice, some choose; others' seeds stay what they are. */
+/** Picks a phase 2 quorum in a quarter of the runs if the engine supports flexible quorums. Null means a majority. */
 function drawPhase2Quorum(
   random: SeededRandom,
   { engine, members }: Pick<ClusterPlan, "engine" | "members">,
@@ -105,7 +107,7 @@ function drawPhase2Quorum(
 function drawCluster(random: SeededRandom, options: PlanOptions): Omit<ClusterPlan, "phase2Quorum" | keyof FastPaths> {
   const withProbability = (probability: number): boolean => random.chance(probability);
   const members = options.members ?? pick(random, [1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
-  // All that a cluster waits for is in proportion to this; a shorter one does the same in less time.
+  // The cluster's timeouts scale with this one, so a shorter value covers the same behaviour in less time.
   const electionMs = pick(random, [150, 300, 300, 300, 1_000]);
   const heartbeatMs = electionMs / pick(random, [5, 10]);
   const snapshots = withProbability(0.7);
@@ -146,7 +148,10 @@ function drawCluster(random: SeededRandom, options: PlanOptions): Omit<ClusterPl
   };
 }
 
-/** In proportion to elections, as by default: connections that die go by otherwise while a short run lasts. */
+/**
+ * Scales the link timeouts with the election timeout, as the defaults do. Otherwise a short run would end before a dead
+ * connection is detected.
+ */
 function drawLinks(random: SeededRandom, electionMs: number): Partial<TransportLimits> {
   return {
     pingIntervalMs: electionMs,

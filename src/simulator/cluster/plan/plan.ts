@@ -1,4 +1,7 @@
-/** Everything that a run is: what a seed stands for, as data. The same plan gives the same run, byte for byte. */
+/**
+ * The complete description of a run, generated from its seed. The same plan always produces the same run, byte for
+ * byte.
+ */
 import type { MemberTuning } from "../../../server/member/member-tuning.ts";
 import type { DirectIo } from "../../virtual/file-disk.ts";
 import type { Fault } from "../faults/fault.ts";
@@ -6,20 +9,23 @@ import type { RecipePlan } from "./recipe-plan.ts";
 import type { WorkloadPlan } from "./workload-plan.ts";
 
 export interface DirectIoPlan extends Pick<DirectIo, "bufferBytes" | "alignmentBytes" | "shortWriteChance"> {
-  /** As for an embedded member: while it has no peers, small appends may block its thread. */
+  /**
+   * Whether the member has its own thread, as an embedded member does. While it has no peers, small appends may then
+   * block that thread.
+   */
   readonly ownsThread: boolean;
 }
 
-/** What all members are started with. */
+/** The settings shared by all members. */
 export interface ClusterPlan {
   readonly engine: string;
-  /** As in `MemberOptions`; null: a majority. */
+  /** See `MemberOptions`. Null means a majority. */
   readonly phase2Quorum: number | null;
   readonly members: number;
   readonly electionMs: number;
   readonly heartbeatMs: number;
   readonly leaseReads: boolean;
-  /** Leadership priorities differ. */
+  /** Whether members have different leadership priorities. */
   readonly priorities: boolean;
   readonly snapshotCount: number;
   readonly snapshotCatchupEntries: number;
@@ -31,24 +37,24 @@ export interface ClusterPlan {
   /** Null: the disks do not support direct IO. */
   readonly directIo: DirectIoPlan | null;
   readonly tuning: Partial<MemberTuning>;
-  /** Chunks of a connection are split and merged at any place. */
+  /** Whether the network splits and merges a connection's chunks at arbitrary offsets. */
   readonly chunking: boolean;
-  /** A message takes between these, when nothing is wrong. */
+  /** The range of network latency in the absence of faults. */
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
-  /** A disk operation takes up to these, when nothing is wrong. */
+  /** The maximum disk latencies in the absence of faults. */
   readonly writeMs: number;
   readonly syncMs: number;
 }
 
 export interface Plan {
   readonly seed: number;
-  /** Time with faults, in ms; what follows is the time in which everything must come together. */
+  /** The duration of the fault phase, in ms. It is followed by a phase in which the cluster must converge. */
   readonly durationMs: number;
   readonly cluster: ClusterPlan;
   readonly workload: WorkloadPlan;
-  /** By time. */
+  /** Sorted by start time. */
   readonly faults: readonly Fault[];
-  /** Programs that use the library; null: plain clients only. */
+  /** The plan for client processes that run the library, or null if the run has only key-value clients. */
   readonly recipes: RecipePlan | null;
 }

@@ -1,7 +1,9 @@
 /**
- * Programs that use the library: how many, what of it, how patient they are, and what befalls them. Kinds of plans of their
- * own (`quorate simulate --recipes`, `--work`, `--transactions`), not a part of every plan: such runs last longer, since
- * sessions live for whole seconds, and the checkers of plain calls know every write that is made, which recipes hide.
+ * The plan for client processes that run the library: their number, operations, timeouts and faults.
+ *
+ * These workloads are separate modes (`quorate simulate --recipes`, `--work`, `--transactions`), for two reasons. Their
+ * runs are longer, because session TTLs are whole seconds. Also, the key-value checkers must know every write, and
+ * recipes hide theirs.
  */
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import type { Keepalive } from "../client-processes/network-channel.ts";
@@ -24,10 +26,10 @@ export const recipeNames = [
   "ids",
 ] as const;
 export type RecipeName = (typeof recipeNames)[number];
-/** What a program does again and again. */
+/** The name of an operation that a client runs in a loop. */
 export type OperationName = RecipeName | WorkName | TransactionName;
 
-/** In words, for people: what each kind does. */
+/** A human-readable description of each kind of client fault. */
 export const clientFaultKinds = {
   crash: "the application's machine loses power and restarts after `forMs`",
   kill: "the application gets SIGKILL and restarts after `forMs`",
@@ -47,47 +49,49 @@ export const clientFaultKinds = {
   pauseVault: "a transaction participant is paused (SIGSTOP)",
 } as const;
 export type ClientFaultKind = keyof typeof clientFaultKinds;
-/** Those of participants of transactions that are no stores (`simulator/cluster/transactions/sim-database.ts`). */
+/** Faults of the simulated databases (`simulator/cluster/transactions/sim-database.ts`), which plans call vaults. */
 export type DatabaseFaultKind = "crashVault" | "killVault" | "pauseVault";
 
-/** Of clusters that are never so large. */
+/** The first bit of `ClientFault.members` that stands for a database. No simulated cluster has this many members. */
 export const FIRST_DATABASE_BIT = 12;
-/** The value of `ProgramFault.members` for all members and no vault. */
+/** The value of `ClientFault.members` that selects all members and no database. */
 export const ALL_MEMBERS_MASK: number = 2 ** FIRST_DATABASE_BIT - 1;
 
 export interface ClientFault {
   readonly kind: ClientFaultKind;
-  /** Milliseconds of true time since the start. */
+  /** The start time, in ms of simulator time since the run began. */
   readonly at: number;
   readonly forMs: number;
-  /** Which program, or vault. */
+  /** The index of the client process or database. */
   readonly target: number;
-  /** Which members: bit n stands for slot n. Vaults have the bits from `FIRST_VAULT_BIT` on. */
+  /** A bitmask of the affected hosts. Bit n is the member in slot n, and databases start at `FIRST_DATABASE_BIT`. */
   readonly members: number;
   readonly amount: number;
 }
 
 export interface RecipePlan {
+  /** The number of client processes. */
   readonly programs: number;
   readonly recipes: readonly OperationName[];
-  /** Resources of each kind. */
+  /** The number of distinct resources per recipe. */
   readonly names: number;
-  /** Of the programs' sessions. */
+  /** The TTL of the clients' sessions. */
   readonly ttlMs: number;
-  /** Longest pause between two uses, and longest time that something is held. */
+  /** The maximum pause between two operations. */
   readonly thinkMs: number;
+  /** The maximum duration of each step of work while a resource is held. */
   readonly holdMs: number;
-  /** The share of waits that are given up when it takes too long. */
+  /** The fraction of calls that have a timeout. */
   readonly impatience: number;
-  /** Old revisions are forgotten now and then. */
+  /** Whether the history is compacted periodically. */
   readonly compacts: boolean;
   readonly store: Partial<RemoteLimits>;
   readonly keepalive: Keepalive;
-  /** Null: no queues, tasks and schedules. */
+  /** Null if the run uses no queues, tasks or schedules. */
   readonly work: WorkPlan | null;
-  /** Null: no transactions over several places. */
+  /** Null if the run uses no distributed transactions. */
   readonly transactions: TransactionPlan | null;
-  /** By time. */
+  /** Sorted by start time. */
   readonly faults: readonly ClientFault[];
 }
 

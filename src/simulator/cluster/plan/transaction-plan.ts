@@ -1,32 +1,33 @@
-/** What programs change together in several places (`quorate simulate --transactions`), drawn from the seed. */
+/** The plan of the distributed transactions workload (`quorate simulate --transactions`). */
 
 export const transactionNames = ["transfers", "sagas"] as const;
 export type TransactionName = (typeof transactionNames)[number];
 
 export interface TransactionPlan {
-  /** Participants beside the stores, each on a machine of its own. */
+  /** The number of simulated databases. They participate in addition to the two stores, each on its own machine. */
   readonly vaults: number;
-  /** A call of the second store takes up to so much longer. */
+  /** The maximum extra latency of a call to the second (prefixed) store. */
   readonly annexMs: number;
-  /** In each place. */
+  /** The number of accounts per participant. */
   readonly accounts: number;
-  /** Transfers that a program has under way, at most. */
+  /** The maximum number of concurrent transfers per client. */
   readonly atOnce: number;
-  /** Of one transfer. */
+  /** The maximum number of participants in one transfer. */
   readonly mostPlaces: number;
-  /** As in `GlobalTransactionOptions`. */
+  /** Passed to `GlobalTransactionOptions`. */
   readonly attempts: number;
   readonly timeoutMs: number;
-  /** The share of transfers that lock what they read and write at once. */
+  /** The fraction of transfers that use pessimistic locking. */
   readonly pessimistic: number;
-  /** The share of transfers that are replaced by a pair of transactions prone to write skew. */
+  /** The fraction of transfers that are replaced by a pair of transactions prone to write skew. */
   readonly crossing: number;
-  /** The share of transfers whose work throws. */
+  /** The fraction of transfers whose callback throws. */
   readonly failing: number;
-  /** The share of a vault's calls whose request or response is lost, and of those that come again, late. */
+  /** The fraction of database calls whose request or response is lost. */
   readonly lost: number;
+  /** The fraction of database calls whose request is delivered again later. */
   readonly repeated: number;
-  /** As in `TransactionsOptions`. */
+  /** Passed to `TransactionsOptions`. */
   readonly sweepMs: number;
   readonly auditMs: number;
   readonly takeoverMs?: number;
@@ -35,11 +36,14 @@ export interface TransactionPlan {
 }
 
 export interface ThreePhasePlan {
-  /** The share of transfers that use three-phase commit. */
+  /** The fraction of transfers that use three-phase commit. */
   readonly share: number;
-  /** The share of transfers that may include the stores. The rest use only vaults, and continue while the cluster is down. */
+  /**
+   * The fraction of transfers that may include the stores. The rest use only databases, and continue while the cluster
+   * is down.
+   */
   readonly withStores: number;
-  /** The sweep interval and call timeout of each program's standalone recovery. */
+  /** The sweep interval and call timeout of each client's standalone recovery. */
   readonly recoveryMs: number;
   readonly callTimeoutMs: number;
 }

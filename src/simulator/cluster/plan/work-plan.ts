@@ -1,34 +1,36 @@
-/** What programs do with queues, tasks and schedules (`quorate simulate --work`), drawn from the seed. */
+/** The plan of the workload for queues, tasks and schedules (`quorate simulate --work`). */
 
 export const workNames = ["queue", "lines", "tasks", "schedules"] as const;
 export type WorkName = (typeof workNames)[number];
 
 export interface WorkPlan {
-  /** Of the queues; the same for all programs. */
+  /** The number of partitions per queue. All clients use the same number. */
   readonly lanes: number;
-  /** Keys of messages that come in their order. */
+  /** The number of message groups. */
   readonly keys: number;
-  /** How often a message is begun before it is a dead letter. */
+  /** The number of attempts before a message is dead-lettered. */
   readonly attempts: number;
-  /** How long a message is held; null: as long as the session lives. */
+  /** The visibility timeout. If null, a consumer holds a message until its session ends. */
   readonly visibilityMs: number | null;
   readonly prefetch: number;
-  /** Tasks that a worker does at once. */
+  /** The number of tasks that a worker runs concurrently. */
   readonly capacity: number;
-  /** The share of attempts that fail. */
+  /** The fraction of attempts that fail. */
   readonly failing: number;
-  /** Longest pause until something that failed is tried again. */
+  /** The maximum retry delay of a message, and the base retry delay of a task. */
   readonly retryMs: number;
-  /** The share of sends and submits with an id that others use, too. */
+  /** The fraction of sends and submissions whose deduplication ID is shared with another one. */
   readonly sharedIds: number;
-  /** Messages that a queue takes; null: any number. */
+  /** The maximum queue length, or null for no limit. */
   readonly maxLength: number | null;
-  /** Bytes that a message has beside what it says. */
+  /** Bytes of padding in each message. */
   readonly ballast: number;
   /** The timeout of each `receive`. */
   readonly receiveMs: number;
   /** The longest time after which a consumer is closed and replaced. */
   readonly consumerLifeMs: number;
-  /** How often a sender continues with a steady flow of single messages, and the longest pause within it. */
+  /**
+   * The probability that a sender continues with a steady flow of single messages, and the longest pause between them.
+   */
   readonly steadyFlow: { readonly chance: number; readonly pauseMs: number };
 }

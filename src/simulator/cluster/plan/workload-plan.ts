@@ -1,6 +1,6 @@
-/** What the clients of a run do, and how often. */
+/** The plan of the key-value workload: which clients a run has, and how often they perform each operation. */
 
-/** How often each is chosen, relative to each other. */
+/** The relative frequency of each operation. */
 export interface OperationMix {
   readonly put: number;
   readonly get: number;
@@ -9,31 +9,31 @@ export interface OperationMix {
   readonly history: number;
   readonly serializable: number;
   readonly deleteRange: number;
-  /** Put only if nobody wrote since it was read. */
+  /** A put that succeeds only if the key is unchanged since the client read it. */
   readonly compareAndSet: number;
-  /** Several keys at once, all or nothing. */
+  /** A transaction over several keys. */
   readonly multi: number;
   readonly compact: number;
 }
 
 export interface WorkloadPlan {
-  /** Clients that read and write; each has one call under way at a time. */
+  /** The number of clients that read and write. Each has one call in flight at a time. */
   readonly clients: number;
   /** Longest pause between two calls of one client. */
   readonly thinkMs: number;
   readonly keys: number;
-  /** Bytes of a value. */
+  /** The size of each value. */
   readonly valueBytes: number;
   readonly mix: OperationMix;
-  /** How long a client waits for an answer before it gives up. */
+  /** The client's timeout for each call. */
   readonly patienceMs: number;
-  /** Clients that watch, and take their watch up elsewhere when it breaks. */
+  /** The number of clients that watch keys, and resume the watch when the stream breaks. */
   readonly watchers: number;
-  /** Clients that read at whoever leads, or led before. */
+  /** The number of clients that read from the current or a deposed leader. */
   readonly readers: number;
   /** Clients that hold leases with keys, renew them for a while, then let them expire or revoke them. */
   readonly leaseholders: number;
-  /** How many steps a leaseholder takes between the first ones with a lease and its end, drawn below this. */
+  /** A leaseholder performs two steps with each lease, plus a random number below this bound. */
   readonly leaseSteps: number;
   /** Clients that compete for a lock and write to a guarded resource. */
   readonly lockers: number;

@@ -1,4 +1,7 @@
-/** One life of a program as the uses of recipes see it: its library, its chance, its patience, and where to write down. */
+/**
+ * The context in which one incarnation of a client runs workload operations: its `Quorate` instance, PRNG, timeouts and
+ * recorders.
+ */
 
 import type { Quorate } from "../../../client/api/quorate.ts";
 import type { CallOptions } from "../../../client/connection/store.ts";
@@ -10,26 +13,26 @@ import type { SimDatabase } from "../transactions/sim-database.ts";
 import type { WorkRecorder } from "../work/recorder.ts";
 import type { RecipeRecorder } from "./recorder.ts";
 
-/** What all users of a run share. */
+/** The state shared by all clients of a run. */
 export interface SharedContext {
   readonly plan: RecipePlan;
   readonly recorder: RecipeRecorder;
   readonly work: WorkRecorder;
   readonly transactions: TransactionRecorder;
   readonly databases: readonly SimDatabase[];
-  /** Called whenever a program is about to send a vault an update of a three-phase record. */
+  /** Called whenever a client is about to send a database an update of a three-phase record. */
   readonly recordListeners: ReadonlySet<() => void>;
-  /** The faults are over: nobody gives up any more. */
+  /** True once the fault phase has ended. Clients then stop using random timeouts and injecting failures. */
   readonly faultsEnded: boolean;
-  /** Counts uses of something that is used up. */
+  /** Returns the next value of the named counter, starting at 0. Used to name single-use resources. */
   nextNumber(counter: string): number;
-  /** Runs something outside of all programs. */
+  /** Runs a callback after a delay, outside any client process. */
   later(delayMs: number, run: () => void): void;
-  /** A program was told what it should not have been told. */
+  /** Fails the run because a client received an error that the API does not allow. */
   reportUnexpected(incarnation: ClientIncarnation, description: string, error: unknown): void;
 }
 
-/** A wait that is limited whatever happens, ms: where it may be for something that does not come. */
+/** The upper bound of the random timeouts, in ms. */
 const MAX_TIMEOUT_MS = 3_000;
 
 export class ClientContext {
@@ -53,7 +56,7 @@ export class ClientContext {
     return this.shared.recorder;
   }
 
-  /** Aborted when the run is over. */
+  /** Aborted when the workload stops. */
   get stopping(): AbortSignal {
     return this.#stop.signal;
   }
@@ -62,12 +65,12 @@ export class ClientContext {
     this.#stop.abort();
   }
 
-  /** The name of one of the resources of a kind. */
+  /** Returns the name of a random resource of this kind. */
   name(kind: string): string {
     return `${kind}${this.random.below(this.shared.plan.names)}`;
   }
 
-  /** An object that a program makes once and keeps. */
+  /** Returns the object cached under `name` for this incarnation, creating it on first use. */
   cached<T extends object>(name: string, make: () => T): T {
     const existing = this.#cache.get(name) as T | undefined;
     if (existing !== undefined) return existing;
@@ -82,7 +85,9 @@ export class ClientContext {
     return promise;
   }
 
-  /** Some wait for as long as it takes, some give up. */
+  /**
+   * Returns call options that have a random timeout with probability `plan.impatience`, and none after the fault phase.
+   */
   callOptions(): CallOptions {
     const { faultsEnded, plan } = this.shared;
     const limit =
@@ -90,14 +95,14 @@ export class ClientContext {
     return { signal: this.stopping, ...limit };
   }
 
-  /** Nobody waits for ever. */
+  /** Returns call options that always have a random timeout, for waits that might otherwise never end. */
   callOptionsWithTimeout(): CallOptions {
     return { signal: this.stopping, timeoutMs: this.random.between(1, MAX_TIMEOUT_MS) };
   }
 }
 
-/** Something that a program does with a recipe, once. */
+/** One iteration of a workload operation. */
 export type Operation = (ctx: ClientContext) => Promise<void>;
 
-/** What a program does beside, all its life. */
+/** A background activity that runs for as long as the client's incarnation. */
 export type BackgroundJob = (ctx: ClientContext) => Promise<void>;

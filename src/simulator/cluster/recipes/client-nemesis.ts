@@ -1,4 +1,4 @@
-/** Carries out the faults of programs, each when its time has come, and ends those that last. */
+/** Injects each client fault at its scheduled time, and reverts it when its duration has elapsed. */
 import type { VirtualProcess } from "../../virtual/process.ts";
 import { ClientProcess } from "../client-processes/client-process.ts";
 import { type ClientFault, describeClientFault, FIRST_DATABASE_BIT, isDatabaseFault } from "../plan/recipe-plan.ts";
@@ -7,13 +7,13 @@ import { storesDecision } from "../transactions/undecided.ts";
 import type { World } from "../world/world.ts";
 import type { RecipeWorkload } from "./workload.ts";
 
-/** A clock that stands still, as near as one can. */
+/** The clock rate that approximates a stopped clock. */
 const STOPPED_RATE = 1e-9;
 /** A partition that waits for record writes begins after this time even without them. */
 const MAX_TRIGGER_WAIT_MS = 500;
 
 export class ClientNemesis {
-  /** How many faults of each kind began. */
+  /** The number of faults injected so far, by kind. */
   readonly injected: Map<string, number> = new Map();
   readonly #world: World;
   readonly #workload: RecipeWorkload;
@@ -33,7 +33,7 @@ export class ClientNemesis {
     }
   }
 
-  /** No fault begins any more, and those that last end. */
+  /** Stops injecting faults and reverts the active ones. */
   heal(): void {
     this.#stopped = true;
     for (const undo of this.#active) undo();
@@ -42,7 +42,7 @@ export class ClientNemesis {
   #begin(fault: ClientFault): void {
     const target = (isDatabaseFault(fault.kind) ? this.#workload.databases : this.#workload.clients)[fault.target];
     const process = target?.machine.process ?? null;
-    // Write errors and partitions begin whether or not the program is running.
+    // Write errors and partitions begin whether or not the client is running.
     const needsProcess = !["appliedWithError", "quotaExceeded", "splitAtRecord"].includes(fault.kind);
     if (target === undefined || (needsProcess && (process === null || process.paused))) return;
     this.#world.trace.note("nemesis", describeClientFault(fault));
@@ -63,7 +63,7 @@ export class ClientNemesis {
     this.#world.later(forMs, once);
   }
 
-  /** Returns what ends it; null: it was over at once. */
+  /** Injects a fault. Returns the function that reverts it, or null if there is nothing to revert. */
   #inject(fault: ClientFault, client: ClientProcess): (() => void) | null {
     const { network } = this.#world;
     const { machine } = client;
@@ -119,7 +119,10 @@ export class ClientNemesis {
     }
   }
 
-  /** Splits the network between two steps of the protocol. `program` loses `fault.members`; the others keep only those. */
+  /**
+   * Splits the network between two steps of the protocol. `client` is cut off from `fault.members`, and the other
+   * clients from all remaining hosts.
+   */
   #splitAtRecord(fault: ClientFault, client: ClientProcess): void {
     const { clients, recordListeners } = this.#workload;
     let left = fault.amount;

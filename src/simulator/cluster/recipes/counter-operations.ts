@@ -1,4 +1,4 @@
-/** Uses of recipes by which nothing is held: changes that count once, ids, barriers. */
+/** Workload operations for counters, atomic values, ID generators, barriers and latches. */
 
 import type { CallOptions } from "../../../client/connection/store.ts";
 import { namePrefix } from "../../../client/kv/names.ts";
@@ -7,11 +7,11 @@ import type { ClientContext, Operation } from "./client-context.ts";
 import type { Change } from "./history.ts";
 import { outcomeOfError } from "./write-outcome.ts";
 
-/** Each add has a digit of its own in this base, so that the sum tells which were made, and how often. */
+/** Each `add` increments its own digit in this base, so the sum shows which calls were applied and how often. */
 export const BASE = 4n;
 const BLOCK_SIZE = 4;
 const LATCH_COUNT = 3;
-/** A value grows with each change: enough of them for one run. */
+/** The maximum number of changes per key in one run, because the value grows with each change. */
 const MAX_CHANGES = 150;
 
 export const useCounter: Operation = (ctx) => {
@@ -19,7 +19,7 @@ export const useCounter: Operation = (ctx) => {
   return add(ctx, name, ctx.quorate.counter(name));
 };
 
-/** The same numbers. */
+/** Updates the same counters as `useCounter`. */
 export const useHighRateCounter: Operation = async (ctx) => {
   const name = ctx.name("c");
   const counter = ctx.cached(name, () => ctx.quorate.highRateCounter(name));
@@ -56,7 +56,11 @@ export const useAtomicValue: Operation = async (ctx) => {
   });
 };
 
-/** @param make gives the value that it made; null: it was not made */
+/**
+ * Applies one change and records its outcome.
+ *
+ * @param apply returns the value that it wrote, or null if it changed nothing
+ */
 async function recordChange(
   ctx: ClientContext,
   key: string,
@@ -69,7 +73,7 @@ async function recordChange(
     const reported = await apply(record.sequence);
     recorder.changed(record, reported === null ? "refused" : "acknowledged", reported);
   } catch (error) {
-    // As `exactly-once-key.ts` promises.
+    // `exactly-once-key.ts` guarantees that only OUTCOME_UNKNOWN leaves the result in doubt.
     recorder.changed(record, outcomeOfError(error));
     throw error;
   }
@@ -105,7 +109,7 @@ export const useLatch: Operation = async (ctx) => {
   const { recorder, incarnation } = ctx;
   const latch = ctx.quorate.latch(name);
   await latch.set(LATCH_COUNT, ctx.callOptions()).catch((error: unknown) => {
-    // Somebody has counted it down since.
+    // MISMATCH means that another client has already counted the latch down.
     if (!(error instanceof QuorateError) || error.code !== "MISMATCH") throw error;
   });
   await latch.countDown(ctx.callOptions());

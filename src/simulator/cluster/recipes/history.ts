@@ -1,93 +1,101 @@
 /**
- * What programs saw that use recipes: what they held and when they knew that it was over, what they added, drew and waited
- * for. Checkers hold it against the cluster's one history.
+ * The history of the recipes workload: what clients held and when they learned that they had lost it, their counter
+ * updates, generated IDs and waits. Checkers compare it with the reference history.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
 
-/** Who must be gone before somebody may be let in: keys that were created before its own. */
+/**
+ * The wait queue of a resource. A client may acquire the resource only when no key created before its own blocks it.
+ */
 export interface WaitQueue {
-  /** Keys of those who stand in its way begin with this. */
+  /** The prefix of the keys that can block the client. */
   readonly blocking: ByteString;
-  /** So many permits there are, and each key's value says how many it wants; null: whoever is before excludes. */
+  /** The number of permits; each key's value is the number that it requests. If null, any earlier key blocks. */
   readonly permits: number | null;
 }
 
-/** Something that a program held, from when it was let in until it knew that it was over. */
+/** One client's hold on a resource, from the grant until the client knew that the hold had ended. */
 export interface Holding {
-  /** As `mutex a`: what excludes each other. */
+  /** Identifies the resource, for example `mutex a`. Only holds on the same resource can conflict. */
   readonly resource: string;
   readonly program: string;
   readonly key: ByteString;
   /** The revision at which its key was created. */
   readonly fence: number;
-  /** Null: it stands in no line. */
+  /** Null if the resource has no FIFO wait queue. */
   readonly waitQueue: WaitQueue | null;
-  /** How much it takes of `limit`. */
+  /** The number of units of `limit` that this hold uses. */
   readonly weight: number;
-  /** The most that may be held at once; infinite: nothing is excluded. */
+  /** The maximum total weight that may be held at once. Infinity means that holds never conflict. */
   readonly limit: number;
-  /** Others that share may hold it beside. */
+  /** Whether this is a shared hold, which may overlap with other shared holds. */
   readonly shares: boolean;
-  /** Fences are in the order of grants. */
+  /** Whether fencing tokens must increase in grant order. */
   readonly ordered: boolean;
   readonly granted: EventTime;
-  /** It said so itself when it was given out. */
+  /** The value of the hold's `held` property when it was granted. */
   readonly heldWhenGranted: boolean;
-  /** When it was over by the program's own knowledge; null: it holds still. A process that sleeps knows what its clock knows. */
+  /**
+   * When the client considered the hold ended, or null if it is still held. For a paused process, this is the expiry
+   * time by its own clock.
+   */
   ended: EventTime | null;
-  /** Its clock stood still meanwhile: it may believe that it holds what it has lost long since. Its fence tells. */
+  /**
+   * Whether the client's clock was stopped during the hold. The client may then believe that it holds a lock long after
+   * losing it, and only the fencing token protects the resource.
+   */
   clockStopped: boolean;
 }
 
-/** A write to a resource outside of the cluster that refuses a fence smaller than one it has seen. */
+/** A write to an external resource that rejects fencing tokens lower than the highest it has seen. */
 export interface FencedWrite {
   readonly holding: Holding;
   readonly moment: EventTime;
   readonly accepted: boolean;
-  /** It took no time, and its writer had just looked whether it holds the lock. */
+  /** True if the write arrived without delay, right after the writer checked that it held the lock. */
   readonly prompt: boolean;
 }
 
-/** What one change became, as far as its program knows. `refused`: it was told that nothing was changed. */
+/** The outcome of a write as known to its client. `refused` means that the client was notified that nothing changed. */
 export type WriteOutcome = "under way" | "acknowledged" | "unknown" | "refused";
 
-/** A change that must count once. */
+/** A change that must be applied at most once, and exactly once if it is acknowledged. */
 export interface Change {
   readonly program: string;
   /** The key that it changes. */
   readonly key: ByteString;
-  /** Its number among the changes of this key, from 0: how it is found in the value. */
+  /** The zero-based sequence number among the changes to this key. It identifies the change in the key's value. */
   readonly sequence: number;
   readonly invoked: EventTime;
   returned: EventTime | null;
   outcome: WriteOutcome;
-  /** The value that it made, as it was told; null: it was told none. */
+  /** The resulting value as returned to the client, or null if none was returned. */
   reported: string | null;
 }
 
-/** An id that was given to a program. */
+/** An ID that a generator returned to a client. */
 export interface GeneratedId {
   readonly source: string;
   readonly program: string;
   readonly id: bigint;
 }
 
-/** Somebody waited, and was let go on. */
+/** A completed wait on a barrier or latch. */
 export interface PassedWait {
   readonly program: string;
   readonly key: ByteString;
-  /** It is open while the key does not exist, or has this value. */
+  /** The barrier or latch is open while the key is absent or has this value. */
   readonly openWith: ByteString | null;
   readonly began: EventTime;
   readonly passed: EventTime;
 }
 
-/** A leader as an observer was told. */
+/** A leader that was reported to an election observer. */
 export interface SeenLeader {
   readonly election: string;
   readonly observer: string;
-  /** 0: nobody leads. */
+  /** The leader's fencing token, or 0 if there is no leader. */
   readonly fence: number;
 }
 
@@ -102,7 +110,7 @@ export interface RecipeHistory {
 
 export interface RecipeChecker {
   readonly name: string;
-  /** Where the property is defined. */
+  /** The document or source file that defines the property. */
   readonly source: string;
   check(history: RecipeHistory, truth: ReferenceHistory): Violation | null;
 }

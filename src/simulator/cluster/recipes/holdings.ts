@@ -1,35 +1,41 @@
-/** Writes down who holds what, and until when by its own knowledge. */
+/** Records which client holds each resource, and until when the client believes that it does. */
 import type { Session } from "../../../client/session/session.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { ClientIncarnation } from "../client-processes/client-process.ts";
 import type { EventTime } from "../history.ts";
 import type { Holding } from "./history.ts";
 
-/** How something is held, beside what the hold itself says. */
+/** The properties of a `Holding` that cannot be read from the hold object itself. */
 export type HoldMode = Pick<Holding, "resource" | "waitQueue" | "weight" | "limit" | "shares" | "ordered">;
 
-/** Of something that one at a time holds. */
+/** The mode of an exclusive lock. */
 export const EXCLUSIVE = { weight: 1, limit: 1, shares: false, ordered: true } as const;
 
-/** Something that can be lost. */
+/** A lock, leadership or message claim that a client holds and can lose. */
 export interface Held {
   readonly key: ByteString;
   readonly fence: bigint | number;
-  /** Whether it is held still, by what its program knows when it is asked. */
+  /** Whether the client currently believes that it holds the resource. */
   readonly held: boolean;
-  /** Aborted when it is over. */
+  /** Aborted when the hold ends. */
   readonly signal: AbortSignal;
-  /** Tells until when a process that sleeps believes that it holds it; absent: it is taken for over when it falls asleep. */
+  /**
+   * Determines how long a paused process believes that it holds the resource. If absent, the hold is assumed to end
+   * when the process is paused.
+   */
   readonly session?: Pick<Session, "heldUntil" | "store">;
 }
 
-/** Longer than a message takes on its way, ms. */
+/** An upper bound on message latency, in ms. */
 const MAX_MESSAGE_AGE_MS = 3_000;
 
 interface ActiveHold {
   readonly holding: Holding;
   readonly hold: Held;
-  /** True time at which a process that sleeps would learn of the end, were it asked; null: it does not sleep. */
+  /**
+   * For a paused process, the simulator time at which the hold expires by its own clock. Null if the process is not
+   * paused.
+   */
   believesUntil: number | null;
 }
 
@@ -37,7 +43,7 @@ export class HoldingRecorder {
   readonly holdings: Holding[] = [];
   readonly #moment: () => EventTime;
   readonly #activeHolds = new Map<ClientIncarnation, Set<ActiveHold>>();
-  /** When the clock of a life went on that had stood still. */
+  /** For each incarnation, when its stopped clock last resumed. */
   readonly #clockResumedAt = new Map<ClientIncarnation, number>();
 
   constructor(moment: () => EventTime) {
@@ -48,7 +54,7 @@ export class HoldingRecorder {
     return this.#moment();
   }
 
-  /** A program was let in just now. */
+  /** Records that a client has just acquired a resource. */
   granted(incarnation: ClientIncarnation, hold: Held, mode: HoldMode): Holding {
     const moment = this.#moment();
     const clockResumedAt = this.#clockResumedAt.get(incarnation) ?? Number.NEGATIVE_INFINITY;
@@ -60,7 +66,7 @@ export class HoldingRecorder {
       granted: moment,
       heldWhenGranted: hold.held,
       ended: hold.held ? null : moment,
-      // What it learned then may have been on its way while its clock stood still.
+      // The grant may have been in flight while the client's clock was stopped.
       clockStopped: moment.at - clockResumedAt < MAX_MESSAGE_AGE_MS,
     };
     this.holdings.push(holding);
@@ -73,13 +79,13 @@ export class HoldingRecorder {
     return holding;
   }
 
-  /** A program gives up what it holds, before it says so to anybody. */
+  /** Records that a client is releasing a hold. Call this before the release request is sent. */
   released(incarnation: ClientIncarnation, holding: Holding): void {
     for (const active of this.#activeHolds.get(incarnation) ?? [])
       if (active.holding === holding) this.#ended(incarnation, active);
   }
 
-  /** A process falls asleep: it does nothing more, and will compare its clock before it does anything again. */
+  /** Records that a process is paused. It does nothing until it resumes, and then checks its clock before acting. */
   paused(incarnation: ClientIncarnation, now: number, clockStops: boolean): void {
     for (const active of this.#activeHolds.get(incarnation) ?? []) {
       const { session } = active.hold;
@@ -89,7 +95,7 @@ export class HoldingRecorder {
     }
   }
 
-  /** It goes on, and has not heard yet of what happened meanwhile. */
+  /** Records that a process resumes. It has not yet received the messages that arrived during the pause. */
   resumed(incarnation: ClientIncarnation, now: number, clockStopped: boolean): void {
     if (clockStopped) this.#clockResumedAt.set(incarnation, now);
     for (const active of this.#activeHolds.get(incarnation) ?? []) {
@@ -99,12 +105,12 @@ export class HoldingRecorder {
     }
   }
 
-  /** A process died: it does nothing more. */
+  /** Records that a process died, which ends all of its holds. */
   died(incarnation: ClientIncarnation): void {
     for (const active of this.#activeHolds.get(incarnation) ?? []) this.#ended(incarnation, active);
   }
 
-  /** A program looks whether it holds something still. */
+  /** Checks whether a resumed client still holds the resource. */
   #recheck(active: ActiveHold): void {
     if (active.hold.held) active.believesUntil = null;
   }

@@ -1,4 +1,4 @@
-/** The lives of keys under a prefix, from creation to deletion, as the cluster's one history has them. */
+/** The lifetime of a key, from creation to deletion, according to the reference history. */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { EventTime, ReferenceHistory } from "../history.ts";
 
@@ -7,13 +7,13 @@ export interface KeyLifetime {
   readonly created: { readonly revision: number; readonly moment: EventTime };
   /** The value it was created with. */
   readonly first: ByteString;
-  /** The value it had last. */
+  /** The most recent value. */
   last: ByteString;
-  /** Null: it is there at the end. */
+  /** Null if the key still exists at the end of the run. */
   deleted: { readonly revision: number; readonly moment: EventTime } | null;
 }
 
-/** In the order of their creation. */
+/** Returns the lifetimes of all keys under `prefix`, in creation order. */
 export function lifetimesUnder(truth: ReferenceHistory, prefix: ByteString): KeyLifetime[] {
   const lifetimes: KeyLifetime[] = [];
   const existing = new Map<ByteString, KeyLifetime>();
@@ -36,7 +36,7 @@ export function lifetimesUnder(truth: ReferenceHistory, prefix: ByteString): Key
   return lifetimes;
 }
 
-/** Whether it had been created and not yet deleted at a moment. */
+/** Returns true if the key existed at the given time. */
 export function existedAt({ created, deleted }: KeyLifetime, { order }: EventTime): boolean {
   return created.moment.order < order && (deleted === null || deleted.moment.order > order);
 }

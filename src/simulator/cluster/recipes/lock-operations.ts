@@ -1,11 +1,14 @@
-/** Uses of recipes by which something is held: got in time or given up, used, released. */
+/**
+ * Workload operations for locks, semaphores and elections. Each acquires a resource or times out, uses it, and releases
+ * it.
+ */
 import type { Hold } from "../../../client/coordination/hold.ts";
 import { namePrefix } from "../../../client/kv/names.ts";
 import type { BackgroundJob, ClientContext, Operation } from "./client-context.ts";
 import type { Holding } from "./history.ts";
 import { EXCLUSIVE, type HoldMode } from "./holdings.ts";
 
-/** How a write that comes late is late, ms. */
+/** The maximum latency of a delayed write, in ms. */
 const MAX_WRITE_DELAY_MS = 3_000;
 const HAND_OVER_MS = 50;
 const RANK_COUNT = 6;
@@ -90,7 +93,11 @@ export const useRankedElection: Operation = async (ctx) => {
   await holdAndRelease(ctx, [[leadership, { ...EXCLUSIVE, resource: `ranked election ${name}`, waitQueue: null }]]);
 };
 
-/** Holds for a while, writes meanwhile, and releases. @param first what is done before */
+/**
+ * Holds the resources for a while, writes under them, and releases them.
+ *
+ * @param first runs once before the writes
+ */
 async function holdAndRelease(
   ctx: ClientContext,
   holds: readonly (readonly [Hold, HoldMode])[],
@@ -109,12 +116,15 @@ async function holdAndRelease(
   }
 }
 
-/** Of those that exclude each other only: fences of others tell nothing. */
+/**
+ * Writes to the fenced resource, the store, or both. Only exclusive holds write to the resource, because other holds'
+ * fencing tokens are not ordered.
+ */
 async function write(ctx: ClientContext, hold: Hold, holding: Holding): Promise<void> {
   const { recorder, random, quorate } = ctx;
   if (holding.ordered && hold.held) {
     if (random.chance(0.7)) recorder.wrote(holding, true);
-    // It has left, and nobody can take it back.
+    // A delayed write is already in flight, so it arrives even if the lock is lost.
     else ctx.shared.later(random.between(1, MAX_WRITE_DELAY_MS), () => recorder.wrote(holding, false));
   }
   if (random.chance(0.3)) {

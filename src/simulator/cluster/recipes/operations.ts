@@ -1,4 +1,4 @@
-/** What programs do, by the names that plans have for it. */
+/** Maps the operation names in a plan to their implementations. */
 import type { OperationName } from "../plan/recipe-plan.ts";
 import { resumeSagas, useSagas } from "../transactions/saga-operations.ts";
 import { registerParticipants, useTransfers } from "../transactions/transfer-operations.ts";
@@ -25,7 +25,7 @@ import {
   useSemaphore,
 } from "./lock-operations.ts";
 
-/** Again and again. */
+/** The operations that each client runs in a loop. */
 export const operations: { readonly [name in OperationName]: Operation } = {
   mutex: useMutex,
   "multi-lock": useMultiLock,
@@ -48,7 +48,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
   sagas: useSagas,
 };
 
-/** Beside, all their lives. */
+/** The background jobs that run alongside each operation, for as long as the client's incarnation. */
 export const backgroundJobs: { readonly [name in OperationName]?: readonly BackgroundJob[] } = {
   election: [observeElection],
   queue: [consume("mail")],

@@ -1,4 +1,4 @@
-/** Writes down what programs see, in the sequence of all that happens. */
+/** Records the events that clients of the recipes observe, in the run's total order. */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { ClientIncarnation } from "../client-processes/client-process.ts";
 import type {
@@ -22,7 +22,7 @@ export class RecipeRecorder extends HoldingRecorder implements RecipeHistory {
   readonly #highestFences = new Map<string, number>();
   readonly #nextSequence = new Map<ByteString, number>();
 
-  /** A write reaches a resource that compares fences. */
+  /** Records that a write reached the fenced resource, and whether its fencing token was accepted. */
   wrote(holding: Holding, prompt: boolean): void {
     const { resource, fence } = holding;
     const highest = this.#highestFences.get(resource) ?? 0;
@@ -31,7 +31,7 @@ export class RecipeRecorder extends HoldingRecorder implements RecipeHistory {
     this.writes.push({ holding, moment: this.moment(), accepted, prompt });
   }
 
-  /** A change of a key begins. */
+  /** Records the start of a change to a key. */
   change(incarnation: ClientIncarnation, key: ByteString): Change {
     const sequence = this.#nextSequence.get(key) ?? 0;
     this.#nextSequence.set(key, sequence + 1);

@@ -1,6 +1,7 @@
 /**
- * The part of a run that is about programs: they live with faults; when all is well again everybody must get its turn,
- * and nothing may be left behind; then all that they saw is held against the cluster's history.
+ * Drives the client processes of a run. They first run under faults. After the faults end, every client must make
+ * progress, and after the clients stop, no locks, messages or transactions may remain. Finally, their histories are
+ * checked against the reference history.
  */
 import { recipeCheckers } from "../checkers/recipes/index.ts";
 import { transactionCheckers } from "../checkers/transactions/index.ts";
@@ -13,7 +14,10 @@ import type { World } from "../world/world.ts";
 import { ClientNemesis } from "./client-nemesis.ts";
 import { RecipeWorkload } from "./workload.ts";
 
-/** Within which everybody must have got on, beside some times to live: the dead hold for so long. */
+/**
+ * The liveness deadline is this time plus `BOUND_TTLS` session TTLs, because a dead client's locks last until its
+ * session expires.
+ */
 const BOUND_MS = 60_000;
 const BOUND_TTLS = 5;
 const POLL_INTERVAL_MS = 20;
@@ -43,7 +47,7 @@ export class RecipeRun {
     outage.end();
   }
 
-  /** The members are well again: now the programs are, too. */
+  /** Ends the client faults and checks liveness. Call this after the members have recovered. */
   async checkLiveness(): Promise<void> {
     const { workload } = this;
     this.nemesis.heal();

@@ -1,7 +1,7 @@
 /**
- * All programs of a run, and what they do: every life of one runs a loop for each recipe of the plan, all at once.
+ * The client processes of a run. Each incarnation runs one loop per recipe in the plan, all concurrently.
  *
- *     under faults ──▶ calm: all who live must get on with every recipe ──▶ stopping: nothing may be left behind
+ *     faults ──▶ faults ended: every client must complete every recipe ──▶ stopping: nothing may be left behind
  */
 
 import { rangeRequest } from "../../../client/kv/requests.ts";
@@ -24,7 +24,7 @@ import { ClientContext, type SharedContext } from "./client-context.ts";
 import { backgroundJobs, operations } from "./operations.ts";
 import { RecipeRecorder } from "./recorder.ts";
 
-/** What a recipe may be rejected with, and what its header says of it. */
+/** The error codes with which the recipes are documented to fail. */
 const EXPECTED: ReadonlySet<string> = new Set([
   "TIMEOUT",
   "ABORTED",
@@ -40,14 +40,14 @@ const EXPECTED: ReadonlySet<string> = new Set([
   "TRANSACTION_ABORTED",
 ]);
 
-/** Keys of those who hold or wait: gone when nobody does. */
+/** The key prefixes of holders and waiters. No such key may remain after the clients stop. */
 const WAIT_QUEUE_PREFIXES = ["lock/", "rw/", "election/"];
 const NESTED_WAIT_QUEUE_KEY = /^(semaphore\/[^/]+\/\/line|double-barrier\/[^/]+\/\/in)\//;
-/** Messages, who has them, and what belongs to them: gone when all is done. */
+/** The keys of messages, their claims and their metadata. None may remain after all work is done. */
 const PENDING_WORK_KEY = /^(queue|task)\/[^/]+\/\/[mkdcsahpz]\//;
-/** Tasks; their value says whether they have ended. */
+/** The keys of task records. The value shows whether the task has ended. */
 const TASK_RECORD_KEY = /^task\/[^/]+\/\/t\//;
-/** Members that may come later are known from the start, as a name service would know them. */
+/** Clients are configured with this many hosts, including members that may be added later, as if they used DNS. */
 const MAX_MEMBERS = 12;
 const COMPACT_INTERVAL_MS = 700;
 
@@ -64,7 +64,7 @@ export class RecipeWorkload implements SharedContext {
   readonly #random: SeededRandom;
   readonly #contexts = new Map<ClientProcess, ClientContext>();
   readonly #counters = new Map<string, number>();
-  /** How often each life got on with each recipe since it is calm. */
+  /** The pairs of incarnation and recipe that have completed an operation since the faults ended. */
   readonly #progress = new Map<string, number>();
   #stopping = false;
 
@@ -112,7 +112,7 @@ export class RecipeWorkload implements SharedContext {
     if (this.plan.compacts) this.#compactLater();
   }
 
-  /** A program starts, and does everything at once. */
+  /** Starts a client process with all of its operation loops and background jobs. */
   begin(client: ClientProcess): void {
     const incarnation = client.start();
     const ctx = new ClientContext(incarnation, streamFrom(this.#random), this);
@@ -128,7 +128,11 @@ export class RecipeWorkload implements SharedContext {
     });
   }
 
-  /** @param power its connections are not even closed */
+  /**
+   * Kills a client process.
+   *
+   * @param powerLoss simulate a power failure, which does not close the connections
+   */
   end(client: ClientProcess, powerLoss: boolean): void {
     const { incarnation } = client;
     if (incarnation === null) return;
@@ -139,21 +143,21 @@ export class RecipeWorkload implements SharedContext {
     else client.kill();
   }
 
-  /** A program stands still. */
+  /** Records that a client process is paused. */
   paused(incarnation: ClientIncarnation, clockStops: boolean): void {
     const { now } = this.#world.timeline;
     this.recorder.paused(incarnation, now, clockStops);
     this.work.paused(incarnation, now, clockStops);
   }
 
-  /** It is about to go on. */
+  /** Records that a client process is about to resume. */
   resumed(incarnation: ClientIncarnation, clockStopped: boolean): void {
     const { now } = this.#world.timeline;
     this.recorder.resumed(incarnation, now, clockStopped);
     this.work.resumed(incarnation, now, clockStopped);
   }
 
-  /** No more uses; waits are given up. */
+  /** Stops the operation loops and aborts their pending calls. */
   stop(): void {
     this.#stopping = true;
     for (const [client, ctx] of this.#contexts) {
@@ -161,7 +165,7 @@ export class RecipeWorkload implements SharedContext {
     }
   }
 
-  /** Who has not got on since it is calm, in words. */
+  /** Describes the clients that have not completed every recipe since the faults ended. */
   waiting(): string[] {
     return this.clients.flatMap(({ incarnation, name }) => {
       if (incarnation === null) return [`${name} is not running`];
@@ -170,7 +174,10 @@ export class RecipeWorkload implements SharedContext {
     });
   }
 
-  /** Keys in lines that nobody stands in any more, and what is still to be done. */
+  /**
+   * Describes what remains in the store and the databases: wait queue keys, unfinished messages and tasks, and
+   * undecided transactions.
+   */
   leftBehind(): string[] {
     const { keyspace } = this.#world.observer.truth;
     const isLeftover = ({ key, value }: KeyValue): boolean =>

@@ -1,22 +1,22 @@
 /**
- * What programs saw that change several places together: what each transaction read and was to write, and what they were
- * told of its end. What really became of it says each place: the cluster's one history, and the books of the vaults.
+ * The history of the distributed transactions workload: what each transaction read and tried to write, and the outcome
+ * reported to its client. The actual outcomes are in the reference history and the logs of the simulated databases.
  */
 import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
 import type { SagaHistory } from "./saga-history.ts";
 import type { Balance, DatabaseEntry } from "./sim-database-state.ts";
 
-/** By which the participants that are stores are known: the coordinator's own, and the other one. */
+/** The participant names of the two stores: the coordinator's own and the prefixed one. */
 export const STORE = "kv";
 export const OTHER_STORE = "annex";
-/** Accounts are below it, in stores. */
+/** The key prefix of accounts in the stores. */
 export const ACCOUNTS = "account/";
 
 /** One version of an account that a transaction read. */
 export interface AccountRead {
   readonly participant: string;
   readonly account: string;
-  /** Who had written it; null: nobody. */
+  /** The transaction that wrote this version, or null if the account had never been written. */
   readonly by: string | null;
 }
 
@@ -26,14 +26,14 @@ export interface AccountWrite {
   readonly balance: Balance;
 }
 
-/** One attempt at a transaction, with a name of its own. */
+/** One attempt at a transaction. Each attempt has a unique name. */
 export interface Transfer {
   readonly name: string;
   readonly program: string;
   readonly reads: readonly AccountRead[];
   readonly writes: readonly AccountWrite[];
   readonly began: EventTime;
-  /** When its program was told how it ended; null: it was not. */
+  /** When the outcome was reported to the client, or null if it never was. */
   ended: EventTime | null;
   reported: "nothing" | "committed" | "aborted" | "unknown";
 }
@@ -51,7 +51,7 @@ export interface TransactionHistory {
 
 export interface TransactionChecker {
   readonly name: string;
-  /** Where the property is defined. */
+  /** The document or source file that defines the property. */
   readonly source: string;
   check(history: TransactionHistory, truth: ReferenceHistory): Violation | null;
 }

@@ -8,11 +8,11 @@ import type { Transfer } from "./history.ts";
 export interface Outage {
   /** Describes the branches that a reachable majority has yet to finish. */
   unfinished(): string[];
-  /** Restarts the vaults. The liveness phase restarts the cluster. */
+  /** Restarts the databases. The liveness phase restarts the cluster. */
   end(): void;
 }
 
-/** Crashes the cluster, all coordinators and a minority of the vaults. Only the programs restart, to run recovery. */
+/** Crashes the cluster, all coordinators and a minority of the databases. Only the clients restart, to run recovery. */
 export function beginOutage(world: World, workload: RecipeWorkload): Outage {
   const random = new SeededRandom(world.plan.seed ^ 0x6d61_6a6f);
   const up = [...workload.databases];
@@ -53,7 +53,10 @@ export function beginOutage(world: World, workload: RecipeWorkload): Outage {
   };
 }
 
-/** Counts three-phase transactions by outcome, and by whether another process than the coordinator finished a vault's branch. */
+/**
+ * Counts three-phase transactions by outcome, and by whether a process other than the coordinator finished a database's
+ * branch.
+ */
 export function countOutcomes(world: World, { transactions, databases }: RecipeWorkload): void {
   const endings = Map.groupBy(
     databases.flatMap(({ state }) =>

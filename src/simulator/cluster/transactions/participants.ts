@@ -1,6 +1,7 @@
 /**
- * Where a program's transfers take place: keys of the coordinator's store, those of another one, and vaults. All have
- * accounts, and a program knows all of them from its first moment on: so it finishes what others have left there.
+ * The participants in a client's transfers: the coordinator's store, a second store, and the simulated databases. All
+ * of them hold accounts. A client registers them at startup, so that it can recover transactions that other clients
+ * left unfinished.
  */
 import { json } from "../../../client/kv/codec.ts";
 import { Kv } from "../../../client/kv/kv.ts";
@@ -15,14 +16,14 @@ import type { SimDatabase } from "./sim-database.ts";
 import { type DatabaseCallFaults, SimDatabaseClient } from "./sim-database-client.ts";
 import type { Balance } from "./sim-database-state.ts";
 
-/** Accounts of one place, as a transaction has them. */
+/** The accounts of one participant, as seen from within a transaction. */
 export interface Accounts {
-  /** One, or all that there are. */
+  /** Reads either one account or all accounts. */
   get(accounts: readonly string[]): Promise<ReadonlyMap<string, Balance>>;
   put(account: string, balance: Balance): Promise<void>;
 }
 
-/** A call to a vault that comes again does so within this time. */
+/** The maximum delay before a duplicated database request is delivered. */
 const MAX_DUPLICATE_DELAY_MS = 3_000;
 const RECORD_DELAY_MS = 60;
 
@@ -46,7 +47,7 @@ export class Participants {
     this.names = [...this.#stores.keys(), ...this.#databases.keys()];
     quorate.transactions.use(storeParticipant(OTHER_STORE, prefixedStore), ...databases);
     if (threePhase === undefined) return;
-    // It knows only the vaults, and competes with the recovery that is built into every client.
+    // This standalone recovery uses only the databases, and competes with the recovery that is built into every client.
     const { recoveryMs: sweepMs, callTimeoutMs } = threePhase;
     const { clock, random } = quorate.store;
     new ThreePhaseRecovery({ clock, random }, databases, { sweepMs, takeoverMs, callTimeoutMs }).start();

@@ -1,6 +1,6 @@
 /**
- * A second store: a part of the cluster's keys that looks like a whole one. So two stores take part in transactions, each
- * with locks and branches of its own, and one log has the history of both.
+ * A second store, implemented as a key prefix of the cluster. Two stores can then participate in a transaction, each
+ * with its own locks and branches, while a single log records the history of both.
  */
 
 import type {
@@ -35,7 +35,7 @@ import type {
   TxnResult,
 } from "../../../shared/wire/kv.ts";
 
-/** Where its keys are in the cluster. */
+/** The prefix of this store's keys in the cluster. */
 export const STORE_PREFIX: ByteString = "annex/";
 
 export class PrefixedStore implements Store {
@@ -44,7 +44,9 @@ export class PrefixedStore implements Store {
   readonly #store: Store;
   readonly #delay: () => Promise<void>;
 
-  /** @param way what a call takes longer than one to the cluster: so that two calls may come in either order */
+  /**
+   * @param delay adds latency to ranges and transactions, so that calls to the two stores can arrive in either order
+   */
   constructor(store: Store, delay: () => Promise<void>) {
     this.#store = store;
     this.#delay = delay;
@@ -109,13 +111,13 @@ export class PrefixedStore implements Store {
     return this.#store.states();
   }
 
-  /** The cluster's own is closed by who opened it. */
+  /** Does nothing: the underlying store is closed by its owner. */
   async close(): Promise<void> {}
 
   async [Symbol.asyncDispose](): Promise<void> {}
 }
 
-/** A key or a range of this store, where it is in the cluster. */
+/** Maps a key or range of this store to the cluster's keyspace. */
 function addPrefix<T extends { readonly key: ByteString; readonly rangeEnd: ByteString }>(range: T): T {
   const { key, rangeEnd } = range;
   const end = rangeEnd === "" ? "" : rangeEnd === NO_END ? prefixEnd(STORE_PREFIX) : STORE_PREFIX + rangeEnd;

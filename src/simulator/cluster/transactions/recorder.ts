@@ -1,11 +1,11 @@
-/** Writes down what programs see of transactions, in the sequence of all that happens. */
+/** Records the transaction events that clients observe, in the run's total order. */
 
 import type { ClientIncarnation } from "../client-processes/client-process.ts";
 import type { EventTime } from "../history.ts";
 import type { AccountRead, AccountWrite, Transfer } from "./history.ts";
 import { SagaRecorder } from "./saga-history.ts";
 
-/** One that is under way. */
+/** A transfer whose reads and writes are still being recorded. */
 export interface OpenTransfer extends Transfer {
   readonly reads: AccountRead[];
   readonly writes: AccountWrite[];

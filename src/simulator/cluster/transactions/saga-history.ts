@@ -1,28 +1,28 @@
-/** What programs saw of sagas. What their steps have done is in the cluster's history, below `SERVED`. */
+/** The saga events that clients observed. The effects of the steps are in the reference history, under `SERVED`. */
 
 import type { ClientIncarnation } from "../client-processes/client-process.ts";
 import type { EventTime } from "../history.ts";
 import type { WriteOutcome } from "../recipes/history.ts";
 
 export const SAGA_TYPE = "order";
-/** A service was called, and did it: `served/<saga>/<step>/<run or compensate>`. */
+/** The prefix of the keys that record an executed service call: `served/<saga>/<step>/<run or compensate>`. */
 export const SERVED = "served/";
 
 export type SagaStep = "hold" | "pay" | "pack" | "send" | "tell";
-/** In their order; the last one is behind the pivot. */
+/** The saga's stages in execution order. The last one comes after the pivot. */
 export const STAGES: readonly (readonly SagaStep[])[] = [["hold"], ["pay", "pack"], ["send"], ["tell"]];
 
-/** A saga that a program started. */
+/** A saga that a client started. */
 export interface StartedSaga {
   readonly id: string;
   readonly program: string;
   outcome: WriteOutcome;
-  /** It was told that it is going to be undone. */
+  /** True if `cancel()` reported that the saga will be compensated. */
   cancelled: boolean;
   reported: "nothing" | "done" | "compensated";
 }
 
-/** A step or a compensation was called. */
+/** A call of a step or its compensation. */
 export interface SagaCall {
   readonly id: string;
   readonly step: SagaStep;

@@ -1,6 +1,7 @@
 /**
- * Programs that start sagas, wait for them, cancel some, and go on with those of others. Steps are calls of a service that
- * keeps a barrier: calls fail before or after they were done, come again late, and are refused.
+ * Workload operations that start, await and cancel sagas, and resume those of other clients. Each step calls a service
+ * that uses a saga barrier for idempotency. A call may fail before or after it takes effect, be duplicated with a
+ * delay, or be refused.
  */
 
 import type { CallOptions } from "../../../client/connection/store.ts";
@@ -15,9 +16,9 @@ import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-
 import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { SAGA_TYPE, type SagaStep, SERVED } from "./saga-history.ts";
 
-/** What a saga is started with. */
+/** The input of a saga. */
 interface Order {
-  /** The step that is refused for good; null: none is. */
+  /** The step that fails permanently, or null. */
   readonly refuses: SagaStep | null;
   /** The step whose requests all arrive after the caller has given up, or null. */
   readonly delays: SagaStep | null;
@@ -26,7 +27,7 @@ interface Order {
 type Context = CompensationContext<unknown, unknown>;
 
 const SERVICE = "office";
-/** A call that comes again does so within this time. */
+/** The maximum delay before a delayed or duplicated request is delivered. */
 const MAX_DUPLICATE_DELAY_MS = 2_000;
 const RETRY = { baseMs: 20, maxMs: 1_000, attempts: Number.POSITIVE_INFINITY };
 const STEP_MS = 3_000;
@@ -61,7 +62,7 @@ function definitionOf(ctx: ClientContext): SagaDefinition<Order, unknown> {
   return ctx.cached("saga", () => ctx.quorate.sagas.define(SAGA_TYPE, planOf(ctx)));
 }
 
-/** One behind the other, two at once, and one that is not undone. */
+/** Builds a saga with sequential steps, two parallel steps, and a final step that has no compensation. */
 function planOf(ctx: ClientContext): SagaPlan<Order, unknown> {
   const step = (name: SagaStep) => ({
     run: (order: Order, context: object) => serve(ctx, name, "run", context as Context, order),

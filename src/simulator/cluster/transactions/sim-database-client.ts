@@ -1,4 +1,4 @@
-/** A program's way to a vault: calls over the simulated network, whose answers may be lost, and which may come again. */
+/** The client of a simulated database. Its calls go over the simulated network, and may be lost or duplicated. */
 
 import { CallFailure, type Channel } from "../../../client/connection/channel.ts";
 import type { CallOptions } from "../../../client/connection/store.ts";
@@ -16,17 +16,17 @@ import { DATABASE_PORT } from "./sim-database.ts";
 import { type DatabaseRequest, type DatabaseResponse, databaseMethod } from "./sim-database-protocol.ts";
 import type { Balance, ReadWriteSet } from "./sim-database-state.ts";
 
-/** What `tx.on(vault)` gives. */
+/** The handle that `tx.on(database)` returns. */
 export interface SimDatabaseHandle {
   get(accounts: readonly string[]): Promise<ReadonlyMap<string, Balance>>;
   put(account: string, balance: Balance): Promise<void>;
 }
 
-/** What befalls its calls beside what befalls the network. */
+/** Faults injected into database calls, in addition to network faults. */
 export interface DatabaseCallFaults {
   /** Whether the next request or response is lost. */
   shouldDrop(): boolean;
-  /** A request has left: it may come again. */
+  /** Called for each request that is sent, so that it can be delivered again later. */
   sent(request: Uint8Array): void;
   /** May delay the update, so that those of one protocol round do not all leave at once. */
   beforeRecordUpdate(): Promise<void>;
@@ -118,7 +118,7 @@ export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
   ): Promise<DatabaseResponse> {
     const channel = await this.#connected();
     const call = { timeoutMs: Math.min(timeoutMs, CALL_TIMEOUT_MS), ...(signal === undefined ? {} : { signal }) };
-    // One without a promise is asked for once: who asks again can't tell what came of the first.
+    // A one-phase commit is never duplicated, because a repeated request could not determine the outcome of the first.
     if (request.do !== "commitAlone") this.#faults.sent(databaseMethod.encode(request));
     const response = this.#faults.shouldDrop() ? null : await channel.call(databaseMethod, request, call);
     if (response === null || this.#faults.shouldDrop()) {

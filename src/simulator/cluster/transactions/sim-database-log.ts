@@ -1,6 +1,6 @@
 /**
- * A vault's entries on its disk: lines, each with a checksum that starts from its place. One is written at a time, so only
- * the last can be torn, and that one was promised to nobody.
+ * The write-ahead log of a simulated database. Each entry is one line, with a checksum seeded by its file offset.
+ * Entries are written one at a time, so only the last can be torn, and that one was never acknowledged.
  */
 import type { Disk, DiskFile } from "../../../environment.ts";
 import { checksum } from "../../../server/persistence/checksum.ts";
@@ -35,12 +35,12 @@ export class SimDatabaseLog {
       entries.push(JSON.parse(body) as DatabaseEntry);
       end = at + 1;
     }
-    // A process that was killed had written it, and perhaps not synced: others are going to rely on it now.
+    // A killed process may have written these entries without syncing them, and clients are about to rely on them.
     await file.sync();
     return { journal: new SimDatabaseLog(file, end), entries };
   }
 
-  /** Resolves when it is durable. */
+  /** Appends an entry, and resolves when it is durable. */
   async append(entry: DatabaseEntry): Promise<void> {
     const body = JSON.stringify(entry);
     const line = new TextEncoder().encode(`${checksumHex(body, this.#end)}${body}\n`);

@@ -1,4 +1,4 @@
-/** What programs ask of a vault, and what it answers. */
+/** The requests and responses of a simulated database. */
 import type { Method } from "../../../shared/wire/methods.ts";
 import type { Balance, ReadWriteSet } from "./sim-database-state.ts";
 

@@ -1,17 +1,20 @@
 /**
- * What a vault knows: accounts, and branches that are prepared. Made of its entries alone, so that the same entries give
- * the same vault after a crash.
+ * The state of a simulated database: its accounts and prepared branches. It is derived only from log entries, so
+ * replaying the log after a crash restores the same state.
  */
 
-/** What an account has, and the transaction that wrote it: unique, so it says which version this is. */
+/**
+ * An account's balance `n`, and the transaction `by` that wrote it. Transaction names are unique, so `by` identifies
+ * the version.
+ */
 export interface Balance {
   readonly n: number;
   readonly by: string;
 }
 
-/** What a transaction did in a vault. */
+/** The reads and writes of a transaction's branch in one database. */
 export interface ReadWriteSet {
-  /** Who wrote what was read; null: nobody had. */
+  /** Each account read, with the transaction that wrote that version (null if it had never been written). */
   readonly reads: readonly (readonly [account: string, by: string | null])[];
   readonly writes: readonly (readonly [account: string, balance: Balance])[];
 }
@@ -22,7 +25,7 @@ export type DatabaseEntry =
   | { readonly is: "committed" | "aborted"; readonly name: string; readonly by?: string }
   /** A three-phase record was written, or deleted (null). */
   | { readonly is: "record"; readonly name: string; readonly text: string | null }
-  /** Without a promise before. */
+  /** A one-phase commit, without a preceding prepare. */
   | { readonly is: "committed alone"; readonly name: string; readonly share: ReadWriteSet };
 
 export class SimDatabaseState {
@@ -32,12 +35,12 @@ export class SimDatabaseState {
   readonly #balances = new Map<string, Balance>();
   readonly #prepared = new Map<string, ReadWriteSet>();
 
-  /** In the order in which they were prepared. */
+  /** The names of the prepared branches, in the order in which they were prepared. */
   get prepared(): readonly string[] {
     return [...this.#prepared.keys()];
   }
 
-  /** Those that somebody has written. */
+  /** Returns the balances of the given accounts, omitting those that were never written. */
   balancesOf(accounts: readonly string[]): [account: string, balance: Balance][] {
     return accounts.flatMap((account): [string, Balance][] => {
       const balance = this.#balances.get(account);
@@ -45,7 +48,7 @@ export class SimDatabaseState {
     });
   }
 
-  /** Why a share can't be promised; null: it can. */
+  /** Returns the conflict that prevents a branch from being prepared, or null if there is none. */
   findConflict({ reads, writes }: ReadWriteSet): string | null {
     for (const [account, by] of reads) {
       if ((this.#balances.get(account)?.by ?? null) !== by) return `${account} was changed since it was read`;

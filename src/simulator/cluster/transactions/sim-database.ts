@@ -1,9 +1,10 @@
 /**
- * A participant of transactions that is no store: accounts on a machine of its own, which may crash, stand still, and be cut
- * off. What it has promised is on its disk before it says so.
+ * A simulated database that participates in transactions. It holds accounts on its own machine, which can crash, be
+ * paused or be partitioned. It persists a branch before voting yes.
  *
- * Optimistic: programs read, and what they read must still be so when they prepare. From then on it is locked, also what was
- * only read, until the transaction is over: so all places together are serializable if the coordinator is right.
+ * Concurrency control is optimistic: reads are validated at prepare. From then until the transaction ends, every
+ * account that it read or wrote is locked. Transactions are therefore serializable across all participants if the
+ * coordinator is correct.
  */
 import { isThreePhase } from "../../../client/transactions/names.ts";
 import type { Logger } from "../../../environment.ts";
@@ -29,7 +30,7 @@ export class SimDatabase {
     this.#logger = logger;
   }
 
-  /** What it knows; of a process that is gone, nothing. */
+  /** The current state, which is empty while the process is down. */
   get state(): SimDatabaseState {
     return this.#incarnation?.state ?? new SimDatabaseState();
   }
@@ -62,14 +63,14 @@ export class SimDatabase {
     else this.machine.kill();
   }
 
-  /** Something on the way has kept a request, and delivers it again. */
+  /** Delivers a duplicate of an earlier request, and discards the response. */
   redeliver(request: Uint8Array): void {
     const incarnation = this.#incarnation;
     this.process?.enter(() => incarnation?.handle(request, () => undefined));
   }
 }
 
-/** One process: what is asked is done one after the other. */
+/** One incarnation of the database process. It executes requests serially. */
 class SimDatabaseIncarnation implements CallEndpoint {
   readonly state: SimDatabaseState = new SimDatabaseState();
   #journal: SimDatabaseLog | null = null;

@@ -1,4 +1,4 @@
-/** Programs that move something between accounts in several places, all together or not at all. */
+/** Workload operations that atomically transfer amounts between accounts on several participants. */
 
 import { hasCode } from "../../../client/context/operation-context.ts";
 import type { TransactionKvOptions } from "../../../client/transactions/store/transaction-kv.ts";
@@ -9,18 +9,18 @@ import { OTHER_STORE, STORE } from "./history.ts";
 import { type Accounts, Participants } from "./participants.ts";
 import type { OpenTransfer } from "./recorder.ts";
 
-/** What a transfer does with one account. */
+/** One step of a transfer: a read, and optionally an update of one account. */
 interface Move {
   readonly participant: string;
-  /** The first of those that it reads. */
+  /** The accounts to read. Only the first may be written. */
   readonly accounts: readonly string[];
-  /** What is added to the first one; null: it is only read. */
+  /** The amount to add to the first account, or null if the move only reads. */
   readonly delta: number | null;
 }
 
 const MAX_EXTRA_MOVES = 4;
 const MAX_AMOUNT = 100;
-/** The share of reads that look at all accounts of a place. */
+/** The fraction of reads that scan all accounts of a participant. */
 const SCAN_PROBABILITY = 0.2;
 const MAX_LOCK_WAIT_MS = 1_000;
 
@@ -72,7 +72,7 @@ async function transfer(
   try {
     await ctx.quorate.transaction(
       async (tx) => {
-        // It is run again only after it was aborted.
+        // The callback is retried only after the previous attempt was aborted.
         recordOutcome("aborted");
         const attempt = recorder.begin(incarnation, tx.name);
         last = attempt;
@@ -121,7 +121,7 @@ function drawWriteSkew({ random, shared }: ClientContext): readonly (readonly Mo
   return [half(STORE, OTHER_STORE), half(OTHER_STORE, STORE)];
 }
 
-/** Different accounts; what is added to some is taken from another. */
+/** Returns random moves on distinct accounts. The amounts sum to zero. */
 function drawMoves(ctx: ClientContext, names: readonly string[]): readonly Move[] {
   const { random } = ctx;
   const { accounts, mostPlaces, threePhase } = planOf(ctx);

@@ -1,12 +1,15 @@
-/** What is left of transactions that are not over: nothing may be, once everything is well. */
+/**
+ * Finds the remains of unfinished transactions. None may be left after the faults have ended and the clients have
+ * stopped.
+ */
 import { SLOTS, slotRecordOf } from "../../../client/transactions/coordinator/records.ts";
 import type { KeyValue, TxnRequest } from "../../../shared/wire/kv.ts";
 import type { SimDatabase } from "./sim-database.ts";
 
-/** Branches and locks, of both stores; sagas under way. */
+/** Matches the branch and lock keys of both stores, and the keys of running sagas. */
 const IN_DOUBT = /^((annex\/)?txn\/(branch|write|read|range)\/|saga\/[^/]+\/\/l\/)/;
 
-/** In words. */
+/** Describes each remaining lock, commit decision, running saga and in-doubt branch. */
 export function undecided(kvs: readonly KeyValue[], databases: readonly SimDatabase[]): string[] {
   const locks = kvs.filter(({ key }) => IN_DOUBT.test(key)).map(({ key }) => key);
   const decisions = kvs.filter(isDecision);

@@ -1,47 +1,47 @@
 /**
- * What programs saw that use queues, tasks and schedules: what they sent, what they were given, what they did with it and
- * were told. Beside it they leave marks in the store, in the transactions of the library: checkers hold both against the
- * cluster's one history.
+ * The history of the workload for queues, tasks and schedules: what clients sent and received, how they settled it, and
+ * the outcomes reported to them. Clients also write marker keys within the library's transactions. Checkers compare
+ * both with the reference history.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
 import type { Holding, WriteOutcome } from "../recipes/history.ts";
 
-/** A message is done: `done/<queue>/<delivery>` is put with the acknowledgement. */
+/** The marker `done/<queue>/<delivery>` is written atomically with an acknowledgement. */
 export const DONE_PREFIX = "done/";
-/** A message is given up: put with the rejection. */
+/** The marker `rejected/<queue>/<delivery>` is written atomically with a rejection. */
 export const REJECTED_PREFIX = "rejected/";
-/** Written by who holds a message or task: `holder/…`, in the name of its delivery or attempt. */
+/** The prefix of guarded writes by the holder of a message or task. The value is the index of the delivery or run. */
 export const GUARDED_PREFIX = "holder/";
-/** What a task is for: `effect/<type>/<id>`, put with its result; the number of the attempt. */
+/** A task's effect `effect/<type>/<id>` is written atomically with its result. The value is the index of the run. */
 export const EFFECT_PREFIX = "effect/";
 
-/** A message that a program sent. */
+/** One call to send a message. */
 export interface Send {
   readonly queue: string;
-  /** Unique in a run; the message says it. */
+  /** Unique within a simulation run, and included in the message body. */
   readonly number: number;
   readonly program: string;
-  /** Null: in no line. */
+  /** The message group, or null if the message is ungrouped. */
   readonly key: string | null;
-  /** Null: it has none, and is sent as often as it is sent. */
+  /** The deduplication ID, or null if the message is not deduplicated. */
   readonly id: string | null;
   readonly isDelayed: boolean;
   readonly invoked: EventTime;
   returned: EventTime | null;
   outcome: WriteOutcome;
-  /** As it was told: the message's name; null: it was told nothing. */
+  /** The message ID that the send returned, or null if it returned none. */
   token: ByteString | null;
-  /** It was told that there is one with its id. */
+  /** True if the send reported that a message with this deduplication ID already existed. */
   isDuplicate: boolean;
 }
 
-/** A message in the hands of a consumer. */
+/** One delivery of a message to a consumer. */
 export interface DeliveryRecord {
   readonly queue: string;
-  /** Unique in a run: marks name it. */
+  /** Unique within a simulation run. Marker keys refer to it. */
   readonly index: number;
-  /** Of the message that says it. */
+  /** The `Send.number` in the message body. */
   readonly number: number;
   readonly token: ByteString;
   readonly key: string | null;
@@ -49,14 +49,15 @@ export interface DeliveryRecord {
   readonly attempt: number;
   readonly fence: number;
   readonly at: EventTime;
-  /** When its consumer said what becomes of it, and when it was told; null: it did not. */
+  /** When the consumer called ack, reject or retry, or null if it has not. */
   settling: EventTime | null;
+  /** When that call returned, or null if it has not. */
   settled: EventTime | null;
   action: "ack" | "reject" | "retry" | null;
   outcome: WriteOutcome;
 }
 
-/** A task that a program submitted. */
+/** A task that a client submitted. */
 export interface Submission {
   readonly type: string;
   readonly id: string;
@@ -71,13 +72,13 @@ export interface Submission {
 export interface TaskRun {
   readonly type: string;
   readonly id: string;
-  /** Unique in a run: marks, checkpoints and results name it. */
+  /** Unique within a simulation run. Marker keys, checkpoints and results refer to it. */
   readonly index: number;
   readonly program: string;
   readonly attempt: number;
   readonly fence: number;
   readonly began: EventTime;
-  /** The checkpoint that it was given; 0: none. */
+  /** The checkpoint step from which the attempt started, or 0 if there was none. */
   readonly from: number;
   readonly checkpoints: TaskCheckpoint[];
 }
@@ -88,39 +89,39 @@ export interface TaskCheckpoint {
   outcome: WriteOutcome;
 }
 
-/** What a program was told of a task's end. */
+/** A task outcome that was reported to a client. */
 export interface ReportedOutcome {
   readonly type: string;
   readonly id: string;
   readonly program: string;
   readonly state: "done" | "failed" | "cancelled";
-  /** The attempt whose result it is; null: there is no result. */
+  /** The index of the run that produced the result, or null if there is no result. */
   readonly run: number | null;
   readonly at: EventTime;
 }
 
-/** A program asked for a task's end, and was told. */
+/** A completed call to cancel a task. */
 export interface Cancellation {
   readonly type: string;
   readonly id: string;
   readonly program: string;
-  /** False: it had ended before. */
+  /** False if the task had already ended. */
   readonly wasOpen: boolean;
   readonly invoked: EventTime;
   readonly returned: EventTime;
 }
 
-/** A schedule that a program put. */
+/** One call to create or update a schedule. */
 export interface SchedulePut {
   readonly name: string;
   readonly everyMs: number;
   readonly outcome: WriteOutcome;
-  /** When it is due first, as it was told; ms of Unix time. Null: it was told nothing. */
+  /** The first due time that the call returned, in ms of Unix time, or null if the call failed. */
   readonly first: number | null;
 }
 
 export interface WorkHistory {
-  /** Messages in the hands of consumers, and their lines. */
+  /** The consumers' holds on messages and message groups. */
   readonly holdings: readonly Holding[];
   readonly sends: readonly Send[];
   readonly deliveries: readonly DeliveryRecord[];
@@ -129,13 +130,13 @@ export interface WorkHistory {
   readonly ends: readonly ReportedOutcome[];
   readonly cancellations: readonly Cancellation[];
   readonly schedules: readonly SchedulePut[];
-  /** How often a message of a queue is begun, at most. */
+  /** The maximum number of attempts per queue message. */
   readonly attempts: number;
 }
 
 export interface WorkChecker {
   readonly name: string;
-  /** Where the property is defined. */
+  /** The document or source file that defines the property. */
   readonly source: string;
   check(history: WorkHistory, truth: ReferenceHistory): Violation | null;
 }

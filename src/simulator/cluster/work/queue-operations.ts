@@ -1,4 +1,4 @@
-/** Programs that send messages, and programs that receive them: some slow, some failing, some gone for a while. */
+/** Workload operations for queue producers and consumers. Consumers may be slow, fail, or abandon a message. */
 
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { json } from "../../../client/kv/codec.ts";
@@ -13,15 +13,15 @@ import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { type DeliveryRecord, DONE_PREFIX, GUARDED_PREFIX, REJECTED_PREFIX } from "./history.ts";
 import type { Message } from "./recorder.ts";
 
-/** Nobody sends while so many messages may be waiting. */
+/** During the fault phase, producers pause while the estimated backlog exceeds this. */
 const MAX_BACKLOG = 6;
 const MAX_DELAY_MS = 400;
 const POLL_MS = 300;
 const RETRY_DELAY_MS = 60;
-/** A message is held no longer; or it is not known whether what was written was written. */
+/** Error codes that mean that the claim was lost or that the outcome of a write is unknown. */
 const LOST: readonly string[] = ["FENCED", "SESSION_LOST", "OUTCOME_UNKNOWN"];
 
-/** Of a run with such plans. */
+/** Returns the run's work plan. Throws if the run has none. */
 export function workPlanOf({ shared }: ClientContext): WorkPlan {
   const { work } = shared.plan;
   if (work === null) throw new Error("the plan includes queue or task operations but has no work settings");
@@ -55,7 +55,7 @@ async function sendSome(ctx: ClientContext, name: string, keyOf: () => string | 
   }
 }
 
-/** One with an id is sent until it is known that it was. */
+/** Sends one message. If it has a deduplication ID, retries while the outcome is unknown. */
 async function sendOne(ctx: ClientContext, name: string, key: string | null): Promise<void> {
   const { random, shared, incarnation } = ctx;
   const { sharedIds, ballast } = workPlanOf(ctx);
@@ -86,12 +86,12 @@ async function replaySome(ctx: ClientContext, name: string): Promise<void> {
       if (ctx.random.chance(0.5)) await deadLetters.replay(token);
     }
   } catch (error) {
-    // The revision that was listed is forgotten: as with all that is read in pages.
+    // As with any paginated read, the revision being listed may be compacted.
     if (!hasCode(error, "COMPACTED")) throw error;
   }
 }
 
-/** Receives all its life, with one consumer after the other. */
+/** Returns a job that receives messages forever, periodically replacing its consumer. */
 export function consume(name: string): BackgroundJob {
   return async (ctx) => {
     const { visibilityMs, prefetch, consumerLifeMs } = workPlanOf(ctx);
@@ -121,7 +121,7 @@ async function receive(ctx: ClientContext, consumer: Consumer<Message>): Promise
   }
 }
 
-/** Works on a message for a while, and says what becomes of it. */
+/** Processes a message for a while, then acknowledges, rejects, retries or abandons it. */
 async function processMessage(ctx: ClientContext, queue: string, delivery: Delivery<Message>): Promise<void> {
   const { shared, incarnation, random } = ctx;
   const { failing, retryMs, visibilityMs } = workPlanOf(ctx);
@@ -134,11 +134,11 @@ async function processMessage(ctx: ClientContext, queue: string, delivery: Deliv
     }
   } catch (error) {
     if (!hasCode(error, ...LOST)) throw error;
-    // Some do not listen, and say that they are done.
+    // Half of the consumers ignore the error and try to settle the message anyway.
     if (random.chance(0.5)) return;
   }
   const fails = !shared.faultsEnded && random.chance(failing);
-  // Forgotten: it comes again when its time is over.
+  // Abandon the message. It is redelivered after the visibility timeout.
   if (fails && visibilityMs !== null && random.chance(0.3)) return;
   const action = !fails ? "ack" : random.chance(0.3) ? "reject" : "retry";
   shared.work.settling(incarnation, holding, record, action);

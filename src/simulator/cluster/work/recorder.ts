@@ -1,4 +1,4 @@
-/** Writes down what programs see of queues, tasks and schedules, in the sequence of all that happens. */
+/** Records the queue, task and schedule events that clients observe, in the run's total order. */
 import type { Delivery } from "../../../client/work/queue/delivery.ts";
 import type { Sent } from "../../../client/work/queue/sender.ts";
 import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
@@ -18,16 +18,16 @@ import type {
   WorkHistory,
 } from "./history.ts";
 
-/** What a message of the simulator says. */
+/** The body of a simulated message. */
 export interface Message {
   readonly number: number;
   readonly ballast: string;
 }
 
-/** What a task of the simulator keeps. */
+/** The checkpoint state of a simulated task. */
 export interface TaskState {
   readonly step: number;
-  /** The attempt that says it. */
+  /** The index of the run that wrote the checkpoint. */
   readonly run: number;
 }
 
@@ -66,7 +66,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
     Object.assign(send, { outcome: "acknowledged", returned: this.moment(), token, isDuplicate: duplicate });
   }
 
-  /** A consumer is given a message; what it holds, and the record of it. */
+  /** Records a delivery. Returns the consumer's hold and the delivery record. */
   delivered(
     incarnation: ClientIncarnation,
     queue: string,
@@ -103,7 +103,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
     return { holding, record };
   }
 
-  /** A consumer says what becomes of what it was given: it holds it no longer. */
+  /** Records that a consumer is about to ack, reject or retry a message, which ends its hold. */
   settling(
     incarnation: ClientIncarnation,
     holding: Holding,
@@ -120,7 +120,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
     record.outcome = outcome;
   }
 
-  /** Messages of a queue that may be there, about. */
+  /** Returns an estimate of the number of messages in a queue. */
   backlog(queue: string): number {
     const sent = this.sends.filter((send) => send.queue === queue && send.outcome !== "refused" && !send.isDuplicate);
     const gone = this.deliveries.filter(
@@ -143,7 +143,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
     return submission;
   }
 
-  /** An attempt at a task begins. */
+  /** Records the start of a task attempt. */
   began(incarnation: ClientIncarnation, type: string, { id, attempt, fence, state }: TaskContext<TaskState>): TaskRun {
     const run: TaskRun = {
       type,
@@ -166,7 +166,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
     return checkpoint;
   }
 
-  /** What began is over. */
+  /** Records the outcome of a send, submission or checkpoint. */
   finished(call: { returned: EventTime | null; outcome: WriteOutcome }, outcome: WriteOutcome): void {
     call.returned = this.moment();
     call.outcome = outcome;

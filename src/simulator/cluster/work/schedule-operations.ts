@@ -1,4 +1,4 @@
-/** Programs that run schedules, and do what they are for. */
+/** Workload operations that create and run a schedule, and execute the tasks that it submits. */
 import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
@@ -6,13 +6,14 @@ import { EFFECT_PREFIX } from "./history.ts";
 import type { TaskState } from "./recorder.ts";
 import { type Result, startWorker, taskOptions } from "./task-operations.ts";
 
-/** The type of the tasks, and the schedule. */
+/** The type of the tasks that the schedule submits. */
 export const TICK = "tick";
+/** The name of the schedule. */
 export const EVERY = "every";
 const EVERY_MS = 1_000;
 const POLL_INTERVAL_MS = 100;
 
-/** Sees to it that there is a schedule, and waits until it fires. */
+/** Ensures that the schedule exists, and waits until it fires. */
 export const useSchedules: Operation = async (ctx) => {
   const { shared } = ctx;
   if (!shared.work.schedules.some(({ outcome }) => outcome === "acknowledged")) await put(ctx);

@@ -1,4 +1,4 @@
-/** Programs that submit tasks, wait for them or cancel them, and programs that work on them. */
+/** Workload operations that submit, await, cancel and execute tasks. */
 import { hasCode } from "../../../client/context/operation-context.ts";
 import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
@@ -10,22 +10,22 @@ import { EFFECT_PREFIX, GUARDED_PREFIX, type TaskRun } from "./history.ts";
 import { workPlanOf } from "./queue-operations.ts";
 import type { TaskState } from "./recorder.ts";
 
-/** The type of tasks. */
+/** The name of the task type. */
 const JOB = "job";
 const MAX_STEPS = 4;
 const MAX_BACKLOG = 6;
 const RETRY_DELAY_MS = 60;
 const MAX_DELAY_MS = 300;
-/** A worker is drained, and another started, after up to so long. */
+/** A worker is drained and replaced after at most this time. */
 const MAX_WORKER_LIFETIME_MS = 4_000;
 const MAX_DRAIN_TIMEOUT_MS = 1_000;
 
-/** What a task is told, and what comes of it: the attempt whose result it is. */
+/** The result of a task: the index of the run that produced it. */
 export interface Result {
   readonly run: number;
 }
 
-/** Of all types: short pauses, so that much happens in a run. */
+/** Returns the options for all task types. Retry delays are short, so that a run covers many attempts. */
 export function taskOptions(ctx: ClientContext): TaskOptions {
   const { retryMs } = workPlanOf(ctx);
   return { attempts: 6, retry: { baseMs: Math.max(5, retryMs), maxMs: 2_000 } };
@@ -47,7 +47,7 @@ export const useTasks: Operation = async (ctx) => {
   if (random.chance(0.6)) await awaitResult(ctx, handle);
 };
 
-/** Until it is known that it was. */
+/** Submits a task, and retries while the outcome is unknown. */
 async function submit(ctx: ClientContext, id: string): Promise<TaskHandle<Result>> {
   const { random, shared, incarnation } = ctx;
   const delayMs = random.chance(0.2) ? random.between(1, MAX_DELAY_MS) : 0;
@@ -97,14 +97,14 @@ async function awaitResult(ctx: ClientContext, handle: TaskHandle<Result>): Prom
   }
 }
 
-/** Tasks that may be open, about. */
+/** Estimates the number of tasks that were submitted but have not started. */
 function estimateBacklog({ shared }: ClientContext): number {
   const { submissions, runs } = shared.work;
   const started = runs.filter(({ type }) => type === JOB);
   return new Set(submissions.map(({ id }) => id)).size - new Set(started.map(({ id }) => id)).size;
 }
 
-/** Works all its life, with one worker after the other. */
+/** Executes tasks forever, periodically draining and replacing the worker. */
 export const workOnTasks: BackgroundJob = async (ctx) => {
   const { random, quorate } = ctx;
   const definition: TaskDefinition<null, Result, TaskState> = quorate.tasks.define<null, Result, TaskState>(
@@ -122,7 +122,7 @@ export const workOnTasks: BackgroundJob = async (ctx) => {
   }
 };
 
-/** A worker that must not end before it is told to. */
+/** Starts a worker. The simulation fails if the worker ends with an error. */
 export function startWorker<Out, State>(ctx: ClientContext, definition: TaskDefinition<null, Out, State>): TaskWorker {
   const worker = definition.start({ concurrency: workPlanOf(ctx).capacity });
   worker.ended.catch((error: unknown) =>
@@ -131,7 +131,10 @@ export function startWorker<Out, State>(ctx: ClientContext, definition: TaskDefi
   return worker;
 }
 
-/** Goes on from the last checkpoint, step by step. Some do not wait until it is kept. */
+/**
+ * The task handler. Continues step by step from the last checkpoint. Some attempts continue without waiting for a
+ * checkpoint to be stored.
+ */
 async function attempt(ctx: ClientContext, context: TaskContext<TaskState>): Promise<Result> {
   const { shared, incarnation, random } = ctx;
   const run = shared.work.began(incarnation, JOB, context);

@@ -1,14 +1,20 @@
 /**
- * Calls of programs on a simulated connection: what HTTP/2 and gRPC are on a real one, without what they have beyond
- * calls, streams and their ends.
+ * The framing of client calls on a simulated connection. It replaces HTTP/2 and gRPC, and supports only unary calls,
+ * streams and their termination.
  *
- *     frame    length of the payload (u32)  call (u32)  kind (u8)  payload
+ *     frame              payload length (u32), call ID (u32), kind (u8), payload
  *
- *     program ──▶ member   call: head, request      stream: head      message: one request of a stream
- *                          read: one more message was taken          cancel      ping: is anybody there?
- *     member ──▶ program   message      answer: the one of a call, and its end      end: empty, or why
- *                          refused: nobody is there to take it, it was not done
- *                          pong
+ *     client ──▶ member  call      starts a unary call: headers and request
+ *                        stream    starts a stream: headers
+ *                        message   one request of a stream
+ *                        read      the client has consumed one message (flow control)
+ *                        cancel    cancels the call
+ *                        ping      keepalive probe
+ *     member ──▶ client  message   one response of a stream
+ *                        response  the response of a unary call, which ends it
+ *                        end       ends the call: empty on success, otherwise the error status
+ *                        refused   the member is not serving, and did not execute the call
+ *                        pong      reply to a ping
  */
 import { byteString, byteStringOfText, bytesOf, textOf } from "../../../shared/wire/byte-string.ts";
 
@@ -27,7 +33,7 @@ export const FrameKind = {
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 
 export interface Frame {
-  /** Numbered by the program, one connection's own. */
+  /** The call ID, assigned by the client and unique per connection. */
   readonly call: number;
   readonly kind: FrameKind;
   readonly payload: Uint8Array;
@@ -47,11 +53,11 @@ export function encodeFrame({ call, kind, payload }: Frame): Uint8Array {
   return bytes;
 }
 
-/** Cuts what arrives into frames. */
+/** Splits a byte stream into frames. */
 export class FrameReader {
   #rest: Uint8Array = NO_PAYLOAD;
 
-  /** The frames that are complete with this chunk. */
+  /** Consumes a chunk and returns the frames that it completes. */
   take(chunk: Uint8Array): Frame[] {
     const bytes = this.#rest.length === 0 ? chunk : concat([this.#rest, chunk]);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -60,7 +66,7 @@ export class FrameReader {
     while (bytes.length - at >= HEADER_BYTES) {
       const end = at + HEADER_BYTES + view.getUint32(at);
       if (bytes.length < end) break;
-      // A copy: the chunk's memory may be used again.
+      // Copy the payload, because the chunk's buffer may be reused.
       const payload = bytes.slice(at + HEADER_BYTES, end);
       frames.push({ call: view.getUint32(at + 4), kind: view.getUint8(at + 8) as FrameKind, payload });
       at = end;
@@ -70,13 +76,13 @@ export class FrameReader {
   }
 }
 
-/** What a call or a stream begins with. */
+/** The headers that start a call or stream. */
 export interface CallHeaders {
   readonly path: string;
   readonly metadata: Readonly<Record<string, string>>;
 }
 
-/** A head, and behind it a request. */
+/** Encodes the length-prefixed headers, followed by the request. */
 export function encodeHeaders(headers: CallHeaders, request: Uint8Array = NO_PAYLOAD): Uint8Array {
   const text = encodeText(JSON.stringify(headers));
   const length = new Uint8Array(LENGTH_BYTES);
@@ -90,9 +96,9 @@ export function decodeHeaders(payload: Uint8Array): { readonly headers: CallHead
   return { headers, request: payload.subarray(end) };
 }
 
-/** Why a call ended. */
+/** The error with which a call ended. */
 export interface Reason {
-  /** gRPC. */
+  /** The gRPC status code. */
   readonly status: number;
   readonly message: string;
 }

@@ -1,4 +1,4 @@
-/** The member's end of a program's connection: its calls, carried out at its front. */
+/** Serves a client's connection: decodes its frames and dispatches the calls to `endpoint`. */
 import type { Connection } from "../../../environment.ts";
 import type { CallEndpoint, Handle } from "./call.ts";
 import {

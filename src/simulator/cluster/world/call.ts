@@ -1,28 +1,28 @@
-/** A call at a member's front, as both of its sides know it. */
+/** The interfaces between a simulated client and a member's endpoint. */
 import type { QuorateError } from "../../../errors.ts";
 
-/** The client's side of a call, as it hears of it at the member; delays are the caller's. */
+/** Receives a call's responses at the member. The implementation is responsible for any network delay. */
 export interface Listener {
   message(bytes: Uint8Array): void;
-  /** The answer to a unary call, and its end. */
+  /** Delivers the response of a unary call, which also ends the call. */
   response(bytes: Uint8Array): void;
-  /** The last that comes; null: well. */
+  /** Ends the call. `error` is null on success. */
   end(error: QuorateError | null): void;
 }
 
-/** The client's hold on a call at the member. */
+/** Lets the client control a call that is running on the member. */
 export interface Handle {
   send(bytes: Uint8Array): void;
-  /** The client has read one more message: what it has not read holds the service back. */
+  /** Reports that the client has consumed one message. Unread messages apply backpressure to the service. */
   read(): void;
   cancel(): void;
 }
 
-/** What a call came with beside its request: `hasleader`, `authorization`. */
+/** The request metadata of a call, such as `hasleader` and `authorization`. */
 export type Metadata = Readonly<Record<string, string>>;
 
-/** Where calls begin. */
+/** A server that accepts calls. */
 export interface CallEndpoint {
-  /** Null: there is no such service here now. */
+  /** Starts a call. Returns null if the method is not currently served. */
   call(path: string, request: Uint8Array | null, listener: Listener, metadata?: Metadata): Handle | null;
 }

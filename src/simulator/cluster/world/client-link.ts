@@ -1,6 +1,7 @@
 /**
- * A client's way to one member and back: messages of a call stay in order, take a while, and vanish while the way is
- * cut. What a client hears when the member's process dies is that its connection broke, not what became of its call.
+ * A simulated link between a client and one member. A call's messages are delayed but stay in order, and are dropped
+ * while the link is cut. If the member's process dies, the client learns that the connection broke, but not the outcome
+ * of its call.
  */
 
 import type { QuorateError } from "../../../errors.ts";
@@ -13,9 +14,9 @@ import type { WorldMember } from "./member.ts";
 export type CallEnd =
   | { readonly type: "ok" }
   | { readonly type: "error"; readonly error: QuorateError }
-  /** Nobody was there to take it: it was not done. */
+  /** The member was not serving, so the call was not executed. */
   | { readonly type: "refused" }
-  /** The connection broke while it was under way. */
+  /** The connection broke while the call was in flight. */
   | { readonly type: "lost" };
 
 export interface ClientListener {
@@ -42,7 +43,7 @@ export class ClientLink {
     return this.#options.member;
   }
 
-  /** Begins a call; `listener.end` comes at most once, and not at all if the way stays cut. */
+  /** Starts a call. `listener.end` is called at most once, and never if the link was cut during the call. */
   call(path: string, request: Uint8Array, listener: ClientListener): LinkCall {
     const call = new LinkCall(this.#options, listener);
     call.begin(path, request);
@@ -53,16 +54,16 @@ export class ClientLink {
 export class LinkCall {
   readonly #options: ClientLinkOptions;
   readonly #listener: ClientListener;
-  /** Which life of the member's process took it; 0: none yet. */
+  /** The incarnation of the member that accepted the call, or 0 if none has yet. */
   incarnation = 0;
   #handle: Handle | null = null;
   #closed = false;
-  /** When the last message on its way arrives, there and back. */
+  /** The arrival time of the latest message in each direction. Later messages must not overtake it. */
   #lastRequestAt = 0;
   #lastResponseAt = 0;
-  /** Something of it was lost on the way: nothing more comes through, as TCP would have it. */
+  /** Set once a message is dropped. As with TCP, no later message is delivered. */
   #severed = false;
-  /** While set, the client reads nothing: messages pile up here. */
+  /** Messages buffered while the client is paused, or null if it is reading. */
   #unread: Uint8Array[] | null = null;
 
   constructor(options: ClientLinkOptions, listener: ClientListener) {
@@ -70,7 +71,7 @@ export class LinkCall {
     this.#listener = listener;
   }
 
-  /** Nothing comes through any more, either way, and nobody will say so. */
+  /** True if the call silently drops all further messages in both directions. */
   get severed(): boolean {
     return this.#severed;
   }
@@ -101,14 +102,14 @@ export class LinkCall {
     this.#sendToMember(() => this.#options.member.enter(() => this.#handle?.send(bytes)));
   }
 
-  /** The client wants no more of it; nothing more is told. */
+  /** Cancels the call. The listener receives no further events. */
   cancel(): void {
     if (this.#closed) return;
     this.#close();
     this.#sendToMember(() => this.#options.member.enter(() => this.#handle?.cancel()), true);
   }
 
-  /** The client stops reading, or goes on. */
+  /** Stops delivering messages to the listener until `resume`. */
   pause(): void {
     this.#unread ??= [];
   }
@@ -119,7 +120,7 @@ export class LinkCall {
     for (const bytes of unread) this.#handleMessage(bytes);
   }
 
-  /** The member's process died. */
+  /** Called when the member's process dies. */
   lost(): void {
     this.#handle = null;
     this.#sendToClient(() => this.#end({ type: "lost" }));

@@ -1,7 +1,7 @@
 /**
- * The simulated front door of one member: the production methods behind their gate, called without HTTP/2. Requests and
- * answers are the bytes of the wire. Programs come in over the network (`call-server.ts`), clients that only write down what
- * they see over lines (`client-link.ts`).
+ * The simulated gRPC endpoint of one member. It calls the production methods through their interceptor, without HTTP/2.
+ * Requests and responses use the wire encoding. Client processes connect over the simulated network (`call-server.ts`),
+ * and key-value clients over direct links (`client-link.ts`).
  */
 import type { QuorateError } from "../../../errors.ts";
 import type { BidiCall, Method } from "../../../server/member/grpc-listener.ts";
@@ -12,11 +12,11 @@ import type { Handle, Listener, Metadata } from "./call.ts";
 import { serveCalls } from "./call-server.ts";
 import { ObservedPacer } from "./observed-pacer.ts";
 
-/** Where programs come in, on every host. */
+/** The port on which every member listens for client processes. */
 export const CLIENT_PORT = 2379;
 
 const NO_METADATA: Metadata = {};
-/** Messages that may be on their way to a client before the service is told to wait. */
+/** The number of unread messages at which the service gets backpressure. */
 const MAX_UNREAD_MESSAGES = 3;
 
 export class MemberEndpoint {
@@ -25,18 +25,18 @@ export class MemberEndpoint {
   readonly #paceMsPerWatcher: number | null;
   readonly #marks: Coverage;
 
-  /** @param paceMsPerWatcher see `WatchPacer`; null: drawn at each start */
+  /** @param paceMsPerWatcher see `WatchPacer`. If null, it is chosen at random at each start. */
   constructor(paceMsPerWatcher: number | null = null, marks: Coverage = new Coverage()) {
     this.#paceMsPerWatcher = paceMsPerWatcher;
     this.#marks = marks;
   }
 
-  /** What `assemble` calls for a server. */
+  /** Starts serving. Passed to `assemble` as `openServer`. */
   readonly open = async ({ replica, environment, options }: StartOptions): Promise<RunningServer> => {
     const { counters } = replica;
     const marks = this.#marks;
     marks.track("lease renewal endorsed", () => counters.endorsedRenewalBatches);
-    // One start in four paces even a single watcher, as a real member paces hundreds.
+    // In a quarter of the starts, pace even a single watcher. A real member paces only when there are hundreds.
     const drawnPace = environment.random.uint32() % 4 === 0 ? 10 : undefined;
     const watchPacer = new ObservedPacer(environment.clock, this.#paceMsPerWatcher ?? drawnPace, marks);
     const table = createMethods(replica, environment, { ...options, watchPacer });
@@ -57,7 +57,10 @@ export class MemberEndpoint {
     };
   };
 
-  /** Begins a call; null: there is no such service here now (the member is starting or stopping). */
+  /**
+   * Starts a call. Returns null if the method is not currently served, for example while the member is starting or
+   * stopping.
+   */
   call(path: string, request: Uint8Array | null, listener: Listener, metadata: Metadata = NO_METADATA): Handle | null {
     const method = this.#methods.get(path);
     if (method === undefined) return null;

@@ -1,6 +1,6 @@
 /**
- * One member of the simulated cluster over all its lives: the production member on a simulated machine, started again
- * by a supervisor when its process ends, as systemd or Kubernetes would.
+ * One member of the simulated cluster, across all of its incarnations. It runs the production member on a simulated
+ * machine. A supervisor restarts the process when it exits, as systemd or Kubernetes would.
  */
 
 import type { Clock, Logger, MemberId } from "../../../environment.ts";
@@ -19,19 +19,19 @@ export type MemberState =
   | "down"
   | "starting"
   | "serving"
-  /** Asked to end, and on its way. */
+  /** A graceful shutdown is in progress. */
   | "stopping"
-  /** Removed from the cluster: it does not come back. */
+  /** Removed from the cluster, and never restarted. */
   | "removed"
-  /** Its data directory is damaged beyond what it may repair alone: an operator must replace it. */
+  /** The data directory is too damaged for the member to recover by itself. An operator must replace the member. */
   | "refusing";
 
 export interface WorldMemberEvents {
-  /** Something a person would want to read, and its hash would miss. */
+  /** Adds a lifecycle event to the trace. */
   markSettled(member: WorldMember, description: string): void;
-  /** A broken promise that shows at this member alone. */
+  /** Reports a property violation that was detected at this member alone. */
   violated(member: WorldMember, property: string, message: string): void;
-  /** It ended because it was told that it is no member any more. */
+  /** Called when the member exits because it learned that it was removed. */
   exitedAsRemoved(member: WorldMember): void;
   logger(member: WorldMember): Logger;
 }
@@ -44,22 +44,22 @@ export class WorldMember {
   readonly name: string;
   readonly machine: VirtualMachine;
   readonly endpoint: MemberEndpoint;
-  /** What it is started with next time. */
+  /** The options for the next start. */
   options: MemberOptions;
   state: MemberState = "down";
-  /** The running member, once it has been put together. */
+  /** The running member, or null until `assemble` has completed. */
   running: RunningMember | null = null;
-  /** Known from the first start on. */
+  /** The member ID, or 0 until the first successful start. */
   id: MemberId = 0n;
   cutFromClients = false;
-  /** Process ends on its own are followed by a start; off while a fault keeps it down. */
+  /** Whether the process is restarted after it exits by itself. False while a fault keeps it down. */
   supervised = true;
-  /** Disk operations were lost or falsified by a fault: what it refuses is its right. */
+  /** True if a fault lost or corrupted data on the disk. The member may then legitimately refuse to start. */
   damaged = false;
   incarnations = 0;
-  /** Its last process had stopped, with all on disk. */
+  /** True if the last incarnation shut down cleanly, with everything on disk. */
   shutDownCleanly = false;
-  /** Calls of clients that are open here: they break when the process dies. */
+  /** The open client calls, which fail when the process dies. */
   readonly calls: Set<{ lost(): void }> = new Set();
   readonly #kind: EngineKind;
   readonly #tuning: Partial<MemberTuning>;
@@ -90,12 +90,12 @@ export class WorldMember {
     this.#later = options.later;
   }
 
-  /** There is a process, and it takes calls. */
+  /** Whether the process is running and accepts calls. */
   get serving(): boolean {
     return this.state === "serving" && this.#process?.alive === true;
   }
 
-  /** There is a process. */
+  /** Whether the process is running. */
   get up(): boolean {
     return this.#process?.alive === true;
   }
@@ -104,17 +104,17 @@ export class WorldMember {
     return this.#process?.paused === true;
   }
 
-  /** Null while it is not put together. */
+  /** Null until `assemble` has completed. */
   get replica(): GroupReplica | null {
     return this.running?.replica ?? null;
   }
 
-  /** Its own clock. */
+  /** Returns the time on the member's own clock. */
   now(): number {
     return this.#clock?.now() ?? 0;
   }
 
-  /** Runs something in its process. */
+  /** Runs a callback in the member's process. */
   enter(run: () => void): void {
     this.#process?.enter(run);
   }
@@ -148,7 +148,7 @@ export class WorldMember {
     });
   }
 
-  /** kill -9, or with `power` the loss of power: what was not synced is lost or torn. */
+  /** Kills the process, like `kill -9`. With `powerLoss`, unsynced writes are also lost or torn. */
   die(powerLoss: boolean): void {
     if (!this.up && !powerLoss) return;
     this.#events.markSettled(this, powerLoss ? "loses power" : "is killed");
@@ -157,13 +157,13 @@ export class WorldMember {
     this.#cleanUp();
   }
 
-  /** Switched off for good by the operator: it never became a member. */
+  /** Permanently shuts down a machine that never joined the cluster. */
   giveUp(): void {
     this.die(false);
     this.state = "removed";
   }
 
-  /** SIGTERM. */
+  /** Shuts the member down gracefully, like SIGTERM. Kills it if it is not serving. */
   terminate(): void {
     const { running } = this;
     const process = this.#process;
@@ -207,7 +207,7 @@ export class WorldMember {
     for (const call of this.calls) call.lost();
   }
 
-  /** The process ended by itself. */
+  /** Handles a process that exited by itself. */
   #handleExit(process: VirtualProcess, error: unknown): void {
     if (process !== this.#process || !process.alive) return;
     const text = isError(error) ? error.message : String(error);

@@ -1,6 +1,6 @@
 /**
- * Loses, doubles and delays single messages of an engine on their way into it, which links never do while they hold but
- * full queues and changing connections may. The engine inside knows nothing of it.
+ * Drops, duplicates and delays individual messages before they reach an engine. A connected link never does this, but
+ * full queues and reconnects can. The wrapped engine is unaware of the faults.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -9,7 +9,7 @@ import type { EngineKind } from "../../../server/consensus/engines.ts";
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 
 export interface MessageFaultRates {
-  /** The chance of each, 0 to 1. */
+  /** The probability of each fault, from 0 to 1. */
   loss: number;
   duplication: number;
   delay: number;
@@ -21,7 +21,10 @@ export const NO_MESSAGE_FAULTS: MessageFaultRates = { loss: 0, duplication: 0, d
 export interface MessageFaultOptions {
   readonly rates: (id: MemberId) => MessageFaultRates;
   readonly random: SeededRandom;
-  /** Runs later within the process of this member's engine, if that still lives, at its own time. */
+  /**
+   * Runs a callback after a delay in the member's process, if the same incarnation is still serving. `now` is the time
+   * on the member's clock.
+   */
   readonly later: (id: MemberId, delayMs: number, run: (now: number) => void) => void;
 }
 
@@ -58,7 +61,7 @@ class MessageFaultEngine implements Engine {
     this.#engine.step(input, now);
   }
 
-  /** True: it does not arrive now. */
+  /** Returns true if the message was dropped or delayed, and must not be delivered now. */
   #injectFault(input: Input): boolean {
     const { id } = this.#engine.status;
     const { rates, random, later } = this.#options;

@@ -1,6 +1,4 @@
-/**
- * Sees every step of every engine: feeds the properties that must always hold, the trace, and the cluster's one history.
- */
+/** Observes every step of every engine, and feeds the safety checkers, the trace and the reference history. */
 
 import type { MemberId } from "../../../environment.ts";
 import { isError } from "../../../errors.ts";
@@ -15,7 +13,7 @@ import { describeEntry, fingerprintOf, ReferenceHistoryRecorder } from "../refer
 import type { Trace } from "../trace.ts";
 import type { WorldMember } from "./member.ts";
 
-/** What it needs of the world that it observes. */
+/** The part of `World` that the observer needs. */
 export interface ObservedWorld {
   readonly timeline: { readonly now: number };
   readonly plan: Pick<Plan, "faults">;
@@ -24,7 +22,7 @@ export interface ObservedWorld {
   violated(property: string, message: string): void;
 }
 
-/** How much faster or slower than true time a member's clock runs at most where it is a fault of the plan, as a share of it. */
+/** The maximum relative drift of a member's clock under a `clockRate` fault. */
 const CLOCK_DRIFT = 0.05;
 
 export class WorldObserver implements EngineObserver {
@@ -84,7 +82,10 @@ export class WorldObserver implements EngineObserver {
     }
   }
 
-  /** A fault took from a member's disk what it had acknowledged. `shows`: what is left tells so. */
+  /**
+   * Records that a fault destroyed acknowledged data on a member's disk. `detectable` means that the remaining data
+   * reveals the loss.
+   */
   lost(member: WorldMember, detectable: boolean): void {
     this.properties.lost(member.id, detectable);
   }
@@ -93,7 +94,7 @@ export class WorldObserver implements EngineObserver {
     this.marks.log(message);
   }
 
-  /** State machine safety: whoever applied the same entries has the same state. */
+  /** Checks state machine safety: members that have applied the same entries must have the same state. */
   #applied(id: MemberId, index: number): void {
     const keyspace = this.#world.byId(id)?.replica?.keyspace;
     const expected = this.truth.fingerprint(index);

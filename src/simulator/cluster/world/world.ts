@@ -1,6 +1,6 @@
 /**
- * A simulated world: whole production members on simulated machines, joined by a simulated network, in virtual time.
- * Nothing in it knows the real world; the same plan gives the same world, event for event.
+ * The simulated environment of a run: complete production members on simulated machines, connected by a simulated
+ * network, in virtual time. It uses no real clock or IO, so the same plan always produces the same sequence of events.
  */
 
 import type { Logger, MemberId } from "../../../environment.ts";
@@ -26,7 +26,7 @@ import { WorldObserver } from "./observer.ts";
 const PEER_PORT = 2380;
 const CLIENT_PORT = 2379;
 const DATA = "data";
-/** What TCP waits for, in proportion to the rest of a world: a timeout, and until it tries again. */
+/** The TCP connection timeout and retransmission interval, in election timeouts. */
 const TCP_TIMEOUT_ELECTIONS = 15;
 const RETRANSMIT_ELECTIONS = 0.4;
 
@@ -34,7 +34,7 @@ export interface WorldOptions {
   readonly plan: Plan;
   /** Lets promises settle between two events. */
   readonly settle: () => Promise<void>;
-  /** Lines of the trace to keep; 0: only its hash. */
+  /** The number of trace lines to keep. With 0, only the trace's hash is kept. */
   readonly keepLines: number;
 }
 
@@ -44,13 +44,13 @@ export class World {
   readonly network: VirtualNetwork;
   readonly trace: Trace;
   readonly observer: WorldObserver;
-  /** By slot; members that were removed stay. */
+  /** Indexed by slot. Removed members stay in the list. */
   readonly members: Member[] = [];
-  /** What the nemesis sets. */
+  /** The current rates of message faults, set by the nemesis. */
   messageFaults: MessageFaultRates = NO_MESSAGE_FAULTS;
-  /** Machines of programs that use the cluster. */
+  /** The hosts of the client processes. */
   clientHosts: readonly string[] = [];
-  /** The first broken promise; the run ends with it. */
+  /** The first property violation, which ends the run. */
   violation: Violation | null = null;
   readonly #kind: EngineKind;
   readonly #linkRandom: SeededRandom;
@@ -85,12 +85,12 @@ export class World {
     for (const member of this.members) member.start();
   }
 
-  /** A stream of draws that nothing else shares. */
+  /** Returns a new, independent PRNG stream. */
   #stream(): SeededRandom {
     return new SeededRandom(this.#random.uint32());
   }
 
-  /** Makes a machine for a member that has been added to the cluster; it is not started yet. */
+  /** Creates the machine for a member that joins the cluster, without starting it. */
   join(): Member {
     const active = this.members.filter(({ state }) => state !== "removed" && state !== "refusing");
     const slot = this.members.length;
@@ -119,7 +119,7 @@ export class World {
       initialClusterState: state,
       initialClusterToken: "simulated",
       engine: cluster.engine,
-      // Who joins learns it.
+      // A joining member learns the quorum size from the cluster.
       ...(cluster.phase2Quorum === null || state === "existing" ? {} : { phase2Quorum: cluster.phase2Quorum }),
       heartbeatMs: cluster.heartbeatMs,
       electionMs: cluster.electionMs,
@@ -171,7 +171,7 @@ export class World {
     this.resetDiskLatency(member);
   }
 
-  /** As quick as a disk of this plan is when nothing is wrong with it. */
+  /** Restores the disk's normal latency, as given by the plan. */
   resetDiskLatency({ machine: { disk } }: Pick<Member, "machine">): void {
     const { writeMs, syncMs } = this.plan.cluster;
     disk.latency = { readMs: [0, writeMs], writeMs: [0, writeMs], syncMs: [syncMs / 10, syncMs] };
@@ -181,7 +181,10 @@ export class World {
     this.timeline.at(this.timeline.now + delayMs, run);
   }
 
-  /** A client's way to one of the members that take part, whether it is up or not. */
+  /**
+   * Returns a client link to a random member, which may be down. Members that were removed or refuse to start are
+   * excluded.
+   */
   linkToRandomMember(random: SeededRandom): ClientLink {
     const candidates = this.members.filter(({ state }) => state !== "removed" && state !== "refusing");
     const member = candidates[random.below(candidates.length)];
@@ -194,25 +197,28 @@ export class World {
     return new ClientLink({ timeline: this.timeline, random: this.#linkRandom, member, minDelayMs, maxDelayMs });
   }
 
-  /** What members take for enough. */
+  /** The quorum configuration that the members use. */
   get quorums(): Pick<EngineOptions, "flexibleQuorum"> {
     const { phase2Quorum } = this.plan.cluster;
     return { flexibleQuorum: phase2Quorum === null ? null : { phase2: phase2Quorum } };
   }
 
-  /** The committed membership names it, whether it knows or not; before there is one, the founders take part. */
+  /**
+   * Returns true if the member is in the committed membership, even if it does not know that yet. Before the first
+   * commit, the initial members count.
+   */
   isInCluster(member: Member): boolean {
     if (member.state === "removed") return false;
     const { index, keyspace } = this.observer.truth;
     return index === 0 ? member.slot < this.plan.cluster.members : keyspace.members.get(member.id) !== null;
   }
 
-  /** By its id in the cluster. */
+  /** Returns the member with this ID, or null. */
   byId(id: MemberId): Member | null {
     return this.members.find((member) => member.id === id) ?? null;
   }
 
-  /** Who leads the highest epoch, as the members themselves see it. */
+  /** The running member that claims leadership in the highest epoch, or null if there is none. */
   get leader(): Member | null {
     let leader: Member | null = null;
     let highest = 0;

@@ -1,6 +1,7 @@
 /**
- * Who holds something is told before anybody else can have it: as long as it believes that it holds it, its key is there,
- * whether somebody else waits for it or not; and nobody is given what is over already.
+ * Checks that a holder is notified of losing a resource before another client can acquire it. The holder's key must
+ * exist for as long as the holder believes that it holds the resource, whether or not there are waiters. An acquisition
+ * must also never return a hold that is already lost.
  */
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import type { Holding, RecipeChecker } from "../../recipes/history.ts";
@@ -16,7 +17,7 @@ export const abortBeforeHandover: RecipeChecker = {
   check: ({ holdings }, reference) => findLateAbort(NAME, holdings, reference),
 };
 
-/** One whose key was gone before it was told. */
+/** Reports the first holding whose key was deleted before its holder was notified. */
 export function findLateAbort(
   property: string,
   holdings: readonly Holding[],

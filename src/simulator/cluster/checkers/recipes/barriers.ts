@@ -1,6 +1,6 @@
 /**
- * Who waited at a barrier or a latch was let go on only if it was open at some moment since; who entered a double barrier,
- * only if as many as it takes were in at the same time since it came.
+ * Checks that a client passes a barrier or latch only if it was open at some point during the wait. A client passes a
+ * double barrier only if the required number of parties were present at the same time, at some point after it arrived.
  */
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { PARTIES } from "../../recipes/counter-operations.ts";
@@ -27,7 +27,7 @@ function checkWaits({ waits }: RecipeHistory, reference: ReferenceHistory): Viol
   return null;
 }
 
-/** A latch that has opened never closes again. */
+/** Returns true if the latch opened before the wait returned. An open latch never closes again. */
 function wasSet({ key, openWith, passed }: PassedWait, { changes }: ReferenceHistory): boolean {
   return changes.some(
     ({ events, committed }) =>
@@ -56,7 +56,7 @@ function checkRounds({ holdings }: RecipeHistory, reference: ReferenceHistory): 
   return null;
 }
 
-/** How many are in right after a revision. */
+/** Returns the number of keys that exist at `revision`. */
 function countAt(lifetimes: readonly KeyLifetime[], revision: number): number {
   return lifetimes.filter(
     ({ created, deleted }) => created.revision <= revision && (deleted === null || deleted.revision > revision),

@@ -1,4 +1,4 @@
-/** What programs held, in words. */
+/** Formats the holdings of client processes for violation messages. */
 import type { Holding } from "../../recipes/history.ts";
 import { alignedTable } from "../describe.ts";
 
@@ -19,7 +19,7 @@ export function holdingTable(holdings: readonly Holding[]): string[] {
   );
 }
 
-/** By what they are of, in the order in which they were written down. */
+/** Groups items by the name that `nameOf` returns, preserving their order. */
 export function groupBy<T>(all: readonly T[], nameOf: (one: T) => string): Map<string, T[]> {
   const groups = new Map<string, T[]>();
   for (const one of all) {

@@ -1,8 +1,9 @@
 /**
- * Changes that count once: of a counter and of an atomic value each acknowledged change is in the last value once, one with
- * an unknown outcome at most once, one that was refused not at all, and nothing else. The values that were told stand in
- * one order, in which each contains all before it, and all that was acknowledged before it was begun (linearizability of
- * a register that only grows).
+ * Checks that updates to counters and atomic values are applied exactly once. The final value must contain each
+ * acknowledged update once, each update with an unknown outcome at most once, no rejected update, and nothing else.
+ *
+ * The returned values must also form a total order in which each value contains all earlier ones, and every update that
+ * was acknowledged before its call was invoked (linearizability of a grow-only register).
  */
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { BASE } from "../../recipes/counter-operations.ts";
@@ -81,7 +82,10 @@ function lastValue(key: string, { changes }: ReferenceHistory): string {
   return last;
 }
 
-/** How often each change is in a value: digits of a counter, numbers of a list. */
+/**
+ * Returns how often each change occurs in a value. A counter has one digit per change, and an atomic value is a list of
+ * change numbers.
+ */
 function countChanges(key: string, value: string): Map<number, number> {
   const times = new Map<number, number>();
   if (key.startsWith("value/")) {

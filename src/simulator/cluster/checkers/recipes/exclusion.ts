@@ -1,7 +1,10 @@
 /**
- * Never are two holders at work that exclude each other, by true time: one lock's, a writer's beside anybody's, more
- * permits than there are. Who is asleep is at work for as long as its clock says that it holds: it looks before it does
- * anything. Whose clock stood still cannot know; then its fence must tell (`fenced-writes.ts`).
+ * Checks that conflicting holders never overlap in virtual time. There must never be two holders of a lock, a writer
+ * together with any other holder, or more permits held than exist.
+ *
+ * A paused process counts as a holder until its own clock shows that the hold has ended, because it checks the clock
+ * before acting. A process whose clock was stopped cannot detect the loss, so it is excluded here and covered by
+ * fencing tokens (`fenced-writes.ts`).
  */
 import type { Violation } from "../../history.ts";
 import type { Holding, RecipeChecker } from "../../recipes/history.ts";
@@ -17,7 +20,7 @@ export const exclusion: RecipeChecker = {
   check: ({ holdings }) => findOverlap(NAME, holdings),
 };
 
-/** Two who hold at once what excludes each other. */
+/** Reports the first holding that overlaps with conflicting holdings of the same resource. */
 export function findOverlap(property: string, holdings: readonly Holding[]): Violation | null {
   const withRunningClock = holdings.filter(({ clockStopped }) => !clockStopped);
   for (const resourceHoldings of groupBy(withRunningClock, ({ resource }) => resource).values()) {
@@ -37,7 +40,10 @@ export function findOverlap(property: string, holdings: readonly Holding[]): Vio
   return null;
 }
 
-/** At the same time, but earlier in the sequence of all that happens. */
+/**
+ * Returns true if the first holding ended at the same virtual time as the second was granted, but earlier in the event
+ * sequence.
+ */
 function isBefore({ ended }: Holding, { granted }: Holding): boolean {
   return ended !== null && ended.at === granted.at && ended.order < granted.order;
 }

@@ -1,8 +1,8 @@
 /**
- * Nobody overtakes: who is let in has nobody before it in the line, by the revisions at which they came, who is there still
- * and stands in its way. Those before it held, gave up or died, all of them, and not only the one that it waited for: that
- * one may have left without ever having had its turn (etcd 16221). Of a semaphore: what they want, and what it wants
- * itself, is not more than there is.
+ * Checks that resources are granted in FIFO order. When a client acquires a resource, no conflicting key with a lower
+ * create revision may remain in the wait queue. This applies to all earlier waiters and not only the direct
+ * predecessor, which may have left without ever acquiring the resource (etcd 16221). For a semaphore, the permits of
+ * the earlier keys plus the client's own must not exceed the limit.
  */
 import type { RecipeChecker } from "../../recipes/history.ts";
 import { existedAt, type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
@@ -10,7 +10,7 @@ import { violation } from "../describe.ts";
 import { holdingTable, holdingText } from "./describe.ts";
 
 const NAME = "FIFO fairness";
-/** What the value of a key in a semaphore's line begins with. */
+/** Matches the permit count at the start of the value of a semaphore's waiter key. */
 const PERMITS = /^[0-9]+/;
 
 export const fairness: RecipeChecker = {

@@ -1,7 +1,7 @@
 /**
- * A resource that refuses fences smaller than one it has seen keeps holders apart, whatever they believe: what it takes
- * of one holder never stands between what it takes of others. And it refuses nobody who holds the lock: who looked, and
- * wrote at once, is taken.
+ * Checks an external resource that rejects fencing tokens lower than the highest it has seen. Accepted writes of
+ * different holders must never interleave, even if a stale holder believes that it still holds the lock. A write made
+ * immediately after the holder checked its lock must be accepted, unless the holder's clock was stopped.
  */
 import type { FencedWrite, RecipeChecker } from "../../recipes/history.ts";
 import { violation } from "../describe.ts";

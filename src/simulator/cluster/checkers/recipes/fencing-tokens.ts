@@ -1,7 +1,7 @@
 /**
- * Fences tell holders apart and grow with them: no two holdings of a resource have the same, and of what one at a time
- * holds each has a greater one than all that were let in before, but for who hears old news when its clock goes on.
- * Who observes an election is told of leaders in that order.
+ * Checks that fencing tokens are unique and increasing. No two holdings of a resource share a token. For an exclusive
+ * resource, each token is higher than all those granted earlier, unless the holder's clock was stopped and it processed
+ * a stale grant after resuming. Observers of an election must see leaders in token order.
  */
 
 import type { Violation } from "../../history.ts";

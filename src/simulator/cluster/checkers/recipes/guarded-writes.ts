@@ -1,4 +1,7 @@
-/** A write that is guarded by a lock is made only while the lock's key is there as it was acquired. */
+/**
+ * Checks that a write guarded by a lock commits only while the lock key exists with the create revision at which it was
+ * acquired.
+ */
 import type { RecipeChecker } from "../../recipes/history.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { GUARDED_PREFIX } from "../../recipes/lock-operations.ts";

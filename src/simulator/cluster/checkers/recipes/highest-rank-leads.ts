@@ -1,4 +1,4 @@
-/** Who takes an office where the highest number wins was a candidate, and no other candidate's number was higher. */
+/** Checks that no candidate has a higher rank than the winner when leadership of a ranked election is acquired. */
 import type { RecipeChecker } from "../../recipes/history.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { violation } from "../describe.ts";

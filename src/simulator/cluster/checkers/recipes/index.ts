@@ -1,4 +1,7 @@
-/** What must be true of all programs that use recipes. One property a file; pure functions, as the other checkers. */
+/**
+ * The checkers for client processes that use recipes. Like the other checkers, they are pure functions, one property
+ * per file.
+ */
 import type { RecipeChecker } from "../../recipes/history.ts";
 import { abortBeforeHandover } from "./abort-before-handover.ts";
 import { barriers } from "./barriers.ts";

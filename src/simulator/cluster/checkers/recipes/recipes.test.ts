@@ -1,4 +1,4 @@
-/** Each property is kept by a good story, and sees what is wrong in a bad one. */
+/** Tests that the recipe checkers accept valid histories and report violations in invalid ones. */
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import type { RecipeChecker } from "../../recipes/history.ts";
@@ -21,8 +21,8 @@ function check(checker: RecipeChecker, builder: RecipeHistoryBuilder): string {
   return checker.check(builder.history, builder.reference)?.message ?? "nothing";
 }
 
-suite("checkers of recipes", () => {
-  test("a lock that goes from one to the next is all right", () => {
+suite("recipe checkers", () => {
+  test("all checkers accept a lock that passes from one holder to the next", () => {
     const builder = new RecipeHistoryBuilder();
     const first = builder.granted("p0.1", A, builder.put(A));
     const second = builder.put(B);
@@ -33,7 +33,7 @@ suite("checkers of recipes", () => {
     for (const checker of recipeCheckers) assert.equal(check(checker, builder), "nothing", checker.name);
   });
 
-  test("two who hold at once are seen, unless the clock of one stood still", () => {
+  test("detects two concurrent holders, unless the clock of one was stopped", () => {
     const builder = new RecipeHistoryBuilder();
     const first = builder.granted("p0.1", A, builder.put(A));
     builder.granted("p1.1", B, builder.put(B));
@@ -42,7 +42,7 @@ suite("checkers of recipes", () => {
     assert.equal(check(exclusion, builder), "nothing");
   });
 
-  test("readers share, a writer does not, and permits add up", () => {
+  test("allows concurrent readers, but detects a concurrent writer or too many permits", () => {
     const readers = new RecipeHistoryBuilder();
     for (const program of ["p0.1", "p1.1"]) readers.granted(program, A, readers.put(A), { shares: true });
     assert.equal(check(exclusion, readers), "nothing");
@@ -56,7 +56,7 @@ suite("checkers of recipes", () => {
     assert.match(check(exclusion, permits), /p2\.1/);
   });
 
-  test("a key that goes before its holder is told is seen, whether somebody waits or not", () => {
+  test("detects a key that is deleted before its holder is notified, even without waiters", () => {
     const builder = new RecipeHistoryBuilder();
     const holding = builder.granted("p0.1", A, builder.put(A));
     builder.delete(A);
@@ -72,7 +72,7 @@ suite("checkers of recipes", () => {
     assert.match(check(abortBeforeHandover, late), /before the acquisition returned/);
   });
 
-  test("who overtakes is seen, by the line and by fences", () => {
+  test("detects overtaking from both the wait queue and the fencing tokens", () => {
     const builder = new RecipeHistoryBuilder();
     const before = builder.put(A);
     builder.granted("p1.1", B, builder.put(B));
@@ -87,13 +87,13 @@ suite("checkers of recipes", () => {
     );
   });
 
-  test("a leader that is told after a later one is seen", () => {
+  test("detects an observer that sees an older leader after a newer one", () => {
     const builder = new RecipeHistoryBuilder();
     for (const fence of [5, 0, 4]) builder.history.leaders.push({ election: "e", observer: "p0.1", fence });
     assert.match(check(fencingTokens, builder), /observed leader 4 of election e after 5/);
   });
 
-  test("who looked and wrote at once is not refused", () => {
+  test("detects a rejected write that was made immediately after checking the lock", () => {
     const builder = new RecipeHistoryBuilder();
     const holding = builder.granted("p0.1", A, builder.put(A));
     builder.history.writes.push({ holding, moment: builder.tick(), accepted: false, prompt: false });
@@ -102,7 +102,7 @@ suite("checkers of recipes", () => {
     assert.match(check(fencedWrites, builder), /was refused at/);
   });
 
-  test("a guarded write behind its lock's end is seen", () => {
+  test("detects a guarded write after the lock key was deleted", () => {
     const builder = new RecipeHistoryBuilder();
     const fence = builder.put(A);
     builder.put("guarded/mutex m0", `${A} ${fence}`);
@@ -112,7 +112,7 @@ suite("checkers of recipes", () => {
     assert.match(check(guardedWrites, builder), /which was deleted at revision 4/);
   });
 
-  test("adds that are lost, doubled, refused and made, or out of order are seen", () => {
+  test("detects counter updates that are lost, duplicated, applied despite rejection, or out of order", () => {
     const counter = (value: bigint, record: (builder: RecipeHistoryBuilder) => void): string => {
       const builder = new RecipeHistoryBuilder();
       record(builder);
@@ -152,13 +152,13 @@ suite("checkers of recipes", () => {
     );
   });
 
-  test("an id that is given twice is seen", () => {
+  test("detects a duplicate ID", () => {
     const builder = new RecipeHistoryBuilder();
     builder.history.ids.push({ source: "i", program: "p0.1", id: 7n }, { source: "i", program: "p1.1", id: 7n });
     assert.match(check(uniqueIds, builder), /7 of i was given to p0\.1 and to p1\.1/);
   });
 
-  test("who passes a barrier that was closed all the time is seen", () => {
+  test("detects a client that passes a barrier that stayed closed", () => {
     const builder = new RecipeHistoryBuilder();
     builder.put("barrier/b0//closed");
     const wait = (): void => {
@@ -179,7 +179,7 @@ suite("checkers of recipes", () => {
     assert.equal(check(barriers, builder), "nothing");
   });
 
-  test("who enters a double barrier alone is seen", () => {
+  test("detects a client that passes a double barrier alone", () => {
     const builder = new RecipeHistoryBuilder();
     const overrides = {
       resource: "double barrier d",
@@ -196,7 +196,7 @@ suite("checkers of recipes", () => {
     assert.equal(check(barriers, builder), "nothing");
   });
 
-  test("an office that is taken over a higher candidate's head is seen", () => {
+  test("detects a leader that is elected while a candidate with a higher rank exists", () => {
     const builder = new RecipeHistoryBuilder();
     builder.put("election/e//candidate/a.1", "5");
     builder.put("election/e//office", "3 b.1 ");

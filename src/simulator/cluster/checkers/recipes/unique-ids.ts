@@ -1,4 +1,4 @@
-/** Ids are given once, and those of one program grow. */
+/** Checks that IDs are unique, and that the IDs issued to each client process increase. */
 import type { RecipeChecker } from "../../recipes/history.ts";
 import { violation } from "../describe.ts";
 import { groupBy } from "./describe.ts";

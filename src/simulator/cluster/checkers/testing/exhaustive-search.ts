@@ -1,13 +1,14 @@
 /**
- * Linearizability by its definition: tries every order of the calls that is true to real time, with and without those
- * whose outcome is unknown, and with every revision these could have had. For a handful of calls.
+ * Checks linearizability by brute force. Tries every order of the calls that is consistent with real time, with and
+ * without each call whose outcome is unknown, at every revision that it could have used. Practical only for a few
+ * calls.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { Call } from "../../history.ts";
 import { isKvRequest, isSuccessfulKv, isUnknown, type KvRequest } from "../client-calls.ts";
 import { PlainStore } from "./plain-store.ts";
 
-/** A call that was made, and the store's revision before it. */
+/** An applied request, and the store's revision before it. */
 interface AppliedRequest {
   readonly request: KvRequest;
   readonly before: number;

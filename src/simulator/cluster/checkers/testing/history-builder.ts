@@ -1,4 +1,4 @@
-/** Histories by hand: calls that are invoked, take effect and return when the test says so. */
+/** Builds histories for tests, which control when each call is invoked, takes effect and returns. */
 import type { LeaseId, WatchEvent } from "../../../../shared/wire/kv.ts";
 import type {
   Call,
@@ -20,7 +20,7 @@ import { PlainStore } from "./plain-store.ts";
 type WithoutTime<Message> = Message extends unknown ? Omit<Message, "moment"> : never;
 
 export class HistoryBuilder {
-  /** Milliseconds; each moment is one later than the one before, unless it is set. */
+  /** The current time in milliseconds. Each event advances it by 1, and tests may set it directly. */
   at = 0;
   readonly store: PlainStore = new PlainStore();
   readonly calls: Call[] = [];
@@ -57,7 +57,7 @@ export class HistoryBuilder {
     return call;
   }
 
-  /** The call takes effect. */
+  /** Applies the call to the store, without returning it to the client. */
   perform(call: Call): void {
     const result = this.#apply(call.request);
     const outcome: Outcome =
@@ -67,17 +67,18 @@ export class HistoryBuilder {
     this.#effects.set(call, outcome);
   }
 
-  /** With what its effect was, or with what the test says. */
+  /** Completes the call with `outcome`, or by default with the result of `perform`. */
   return(call: Call, outcome: Outcome | null = null): void {
     call.returned = this.tick();
     call.outcome = outcome ?? this.#effects.get(call) ?? null;
   }
 
+  /** Completes the call with an unknown outcome. */
   timeOut(call: Call): void {
     this.return(call, { type: "unknown", message: "timed out" });
   }
 
-  /** All at once. */
+  /** Invokes, performs and completes a call. */
   run(client: number, request: ClientRequest, member: bigint = 1n): Call {
     const call = this.invoke(client, request, member);
     this.perform(call);
@@ -85,7 +86,7 @@ export class HistoryBuilder {
     return call;
   }
 
-  /** A call that is answered as the test says, whatever would be true. */
+  /** Records a call with the given response, without applying it to the store. */
   fakeCall(client: number, request: ClientRequest, revision: number, result: ClientResult, member: bigint = 1n): Call {
     const call = this.invoke(client, request, member);
     this.return(call, { type: "answered", revision, result });
@@ -102,7 +103,7 @@ export class HistoryBuilder {
     this.leases.push({ id, ttl, granted: this.tick(), revoked: null, revokedRevision: null });
   }
 
-  /** The lease ends, by whatever cause, and its keys with it. */
+  /** Revokes or expires the lease, and deletes its keys. */
   endLease(id: LeaseId): void {
     const events = this.store.revoke(id);
     this.commit(events, id);
@@ -135,7 +136,7 @@ export class HistoryBuilder {
     messages.push({ ...message, moment: this.tick() });
   }
 
-  /** What a watcher of everything is told of revisions. */
+  /** Returns all events of revisions `from` to `to`, inclusive, without previous versions. */
   events(from: number, to: number = from): WatchEvent[] {
     return this.changes
       .filter(({ revision }) => revision >= from && revision <= to)

@@ -1,4 +1,6 @@
-/** Ways to spoil a history. Each changes one thing, chosen by chance, and says whether it found something to change. */
+/**
+ * Mutations that corrupt a valid history. Each makes one random change, and returns null if it finds nothing to change.
+ */
 import type { SeededRandom } from "../../../../server/consensus/random.ts";
 import type { KeyValue, RangeResult } from "../../../../shared/wire/kv.ts";
 import type { Call, Outcome } from "../../history.ts";
@@ -9,7 +11,7 @@ type SuccessfulOutcome = Extract<Outcome, { type: "answered" }>;
 
 export type Mutation = (history: RandomHistory, random: SeededRandom) => RandomHistory | null;
 
-/** A call of the history with another outcome; null: it has none any more, or it never was. */
+/** Returns the history with `call` replaced by `changed`, or removed if `changed` is null. */
 function withCall({ history, reference }: RandomHistory, call: Call, changed: Call | null): RandomHistory {
   const calls = history.calls.flatMap((other) => (other !== call ? [other] : changed === null ? [] : [changed]));
   return { history: { ...history, calls }, reference };
@@ -34,7 +36,7 @@ function successfulCalls(
   return history.calls.filter(isSuccessfulKv).filter((call) => !isSerializable(call.request) && predicate(call));
 }
 
-/** Reads that told some keys and their values. */
+/** Returns the linearizable range reads that returned at least one key with its value. */
 function reads(history: RandomHistory): SuccessfulKvCall[] {
   return successfulCalls(history, ({ request, outcome: { result } }) => {
     return (
@@ -63,7 +65,7 @@ function withFirstKv(history: RandomHistory, random: SeededRandom, change: Parti
   }));
 }
 
-/** In answers to calls. */
+/** Mutations of responses that the linearizability checker must detect. */
 export const responseMutations: Readonly<Record<string, Mutation>> = {
   "a value that was never written": (history, random) => withFirstKv(history, random, { value: "from nowhere" }),
   "a version number that is too high": (history, random) => withFirstKv(history, random, { version: 1_000 }),
@@ -156,7 +158,10 @@ export const responseMutations: Readonly<Record<string, Mutation>> = {
   },
 };
 
-/** In answers, too, but some may be true of another order, with a call of unknown outcome at another place. */
+/**
+ * Small mutations that may leave the history linearizable, for example if a call with an unknown outcome takes effect
+ * at a different point.
+ */
 export const subtleMutations: readonly Mutation[] = [
   (history, random) => shiftKv(history, random, "version", 1),
   (history, random) => shiftKv(history, random, "version", -1),

@@ -1,6 +1,6 @@
 /**
- * A keyspace as plain as it can be, to make true histories from: a map of what is, and a list of what was. Another hand
- * than the checkers' own execution, so that the two can be held against each other.
+ * A minimal keyspace for generating valid histories, with a map of the current keys and a copy for each past revision.
+ * It is implemented independently of `kv-execution.ts`, so that each can be tested against the other.
  */
 import type {
   Compare,
@@ -20,7 +20,7 @@ import { isInRange } from "../key-range.ts";
 export interface Applied {
   readonly revision: number;
   readonly result: KvResult;
-  /** None: it changed nothing. */
+  /** Empty if the request changed nothing. */
   readonly events: readonly WatchEvent[];
 }
 
@@ -34,19 +34,19 @@ export class PlainStore {
   readonly #past: ReadonlyMap<string, KeyValue>[] = [new Map(), new Map()];
   #events: WatchEvent[] = [];
 
-  /** Null: refused, nothing was done. */
+  /** Applies a request. Returns null, without changing anything, if the request is rejected. */
   apply(request: KvRequest): Applied | null {
     if (!this.#isPossible(request)) return null;
     const { type, result } = this.#op(request) as ResponseOp;
     return { revision: this.#finishRevision(), result: { type, result } as KvResult, events: this.#takeEvents() };
   }
 
-  /** Others have made changes elsewhere, up to a revision. */
+  /** Advances to `revision`, as if other clients had changed unrelated keys. */
   skipTo(revision: number): void {
     for (; this.revision < revision; this.revision++) this.#past.push(new Map(this.#current));
   }
 
-  /** Deletes all keys on a lease. */
+  /** Deletes all keys attached to `lease`. */
   revoke(lease: bigint): readonly WatchEvent[] {
     const keys = [...this.#current.values()].filter((kv) => kv.lease === lease).map(({ key }) => key);
     for (const key of keys.sort()) this.#delete(key);
@@ -71,7 +71,7 @@ export class PlainStore {
     const more = request.limit > 0 && kvs.length > request.limit;
     if (more) kvs = kvs.slice(0, request.limit);
     if (request.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: "" }));
-    // As it comes over the wire, which does not say that values were left out.
+    // The wire format has no `keysOnly` field, so a decoded result always has it set to false.
     return { kvs, more, count: all.length, keysOnly: false };
   }
 
@@ -140,7 +140,7 @@ export class PlainStore {
   }
 
   #txn(request: TxnRequest): TxnResult {
-    // Inner comparisons see nothing of what the outer transaction writes, so the whole way is chosen first.
+    // Nested comparisons do not see the outer transaction's writes, so all branches are chosen first.
     const chosen = new Map<TxnRequest, readonly RequestOp[]>();
     const choose = (one: TxnRequest): void => {
       const branch = this.#chooseBranch(one);

@@ -1,6 +1,6 @@
 /**
- * Histories by chance of clients that call a store at the same time, each call taking effect at one moment between its
- * invocation and its answer. So all that is promised holds in them.
+ * Generates random histories of concurrent clients. Each call takes effect atomically between its invocation and its
+ * response, so the histories satisfy all guarantees.
  */
 import { SeededRandom } from "../../../../server/consensus/random.ts";
 import type { WatchEvent } from "../../../../shared/wire/kv.ts";
@@ -26,9 +26,9 @@ export interface RandomHistoryOptions {
   readonly calls: number;
   readonly clients?: number;
   readonly keys?: number;
-  /** Share of the calls that get no answer. */
+  /** The probability that a call times out with an unknown outcome. */
   readonly unknown?: number;
-  /** Leases, locks, compactions, watches and serializable reads as well. */
+  /** If true, the history also contains leases, locks, compactions, watches and serializable reads. */
   readonly isRich?: boolean;
 }
 
@@ -59,7 +59,7 @@ interface Client {
   readonly id: number;
   readonly member: (typeof MEMBERS)[number];
   call: Call | null;
-  /** What the call will be answered with, once it took effect. */
+  /** The outcome that the call will return, or null until the call has taken effect. */
   outcome: Outcome | null;
   lease: bigint | null;
   fence: { readonly lock: string; readonly revision: number } | null;
@@ -72,7 +72,7 @@ class HistoryGenerator {
   readonly #store = new PlainStore();
   readonly #clients: Client[];
   readonly #calls: Call[] = [];
-  /** Given up before they took effect: they may yet. */
+  /** Calls that timed out before taking effect, and may still take effect later. */
   readonly #lost: Call[] = [];
   readonly #changes: CommittedChange[] = [];
   readonly #leases: Lease[] = [];
@@ -80,7 +80,7 @@ class HistoryGenerator {
   readonly #watches: SimpleWatch[] = [];
   readonly #guardedWrites: GuardedWrite[] = [];
   readonly #fences = new Map<string, number>();
-  /** How far each member has applied the log. */
+  /** The revision that each member has applied. */
   readonly #applied = new Map<bigint, number>(MEMBERS.map((member) => [member, 1]));
   #compacted = -1;
   #at = 0;
@@ -210,7 +210,7 @@ class HistoryGenerator {
     if (call !== undefined && client !== undefined) this.#perform(client, call);
   }
 
-  /** The call takes effect now. */
+  /** Applies the call to the store and returns its outcome. */
   #perform(client: Client, call: Call): Outcome {
     const { request } = call;
     if (isKvRequest(request)) return this.#performKv(client, request);
@@ -323,7 +323,10 @@ function refused(code: number, message: string): Outcome {
   return { type: "refused", code, message };
 }
 
-/** Whether a range on the way that a request would go, or on any, is compacted: then all of it is refused here. */
+/**
+ * Returns true if any branch of the request reads a compacted revision. This generator then rejects the whole request,
+ * whichever branch it would take.
+ */
 function readsCompacted(request: KvRequest, compacted: number): boolean {
   const ops = request.type === "txn" ? [...request.request.success, ...request.request.failure] : [request];
   return ops.some((op) => {

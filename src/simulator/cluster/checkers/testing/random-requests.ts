@@ -1,4 +1,4 @@
-/** Requests of all kinds by chance, on few keys, so that calls meet. */
+/** Generates random requests of all kinds on a small set of keys, so that calls conflict. */
 import type { SeededRandom } from "../../../../server/consensus/random.ts";
 import type { Compare, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { KvRequest } from "../client-calls.ts";
@@ -14,7 +14,7 @@ export class RandomRequests {
     this.#keys = Array.from({ length: keys }, (_, at) => `key/${String(at).padStart(3, "0")}`);
   }
 
-  /** @param id of the call, which its values name */
+  /** @param id the ID of the call, which is embedded in the values that it writes */
   next(id: number, revision: number): KvRequest {
     const random = this.#random;
     const kind = random.below(100);
@@ -66,14 +66,14 @@ export class RandomRequests {
       const keys = new Set<string>();
       for (let count = random.below(4); count > 0; count--) {
         const op = this.#op(id, revision, depth);
-        // A key may be put only once, and not be deleted by the same transaction.
+        // A transaction may write or delete each key only once.
         const writes = op.type === "txn" ? [] : op.type === "range" ? [] : [op.request.key];
         if (op.type === "deleteRange" && op.request.rangeEnd !== "") continue;
         if (writes.some((key) => keys.has(key))) continue;
         for (const key of writes) keys.add(key);
         ops.push(op);
       }
-      // What an inner transaction writes might meet the rest, so it comes alone.
+      // The writes of a nested transaction could overlap with other writes, so it is combined only with reads.
       const inner = ops.find(({ type }) => type === "txn");
       return inner === undefined ? ops : [inner, ...ops.filter(({ type }) => type === "range")];
     };

@@ -1,4 +1,4 @@
-/** Requests with everything that does not matter left out. */
+/** Request builders for tests, with defaults for all optional fields. */
 import {
   type Compare,
   CompareResult,
@@ -38,7 +38,7 @@ export function txn(
   return { type: "txn", request: { compare, success, failure } };
 }
 
-/** Equal to what is given; version 0 by itself: there is no such key. */
+/** Builds an equality comparison. With the default values, the target "version" tests that the key does not exist. */
 export function compare(key: string, target: keyof typeof CompareTarget, overrides: Partial<Compare> = {}): Compare {
   return {
     key,
@@ -54,7 +54,7 @@ export function compare(key: string, target: keyof typeof CompareTarget, overrid
   };
 }
 
-/** A version that was put once, at `modRevision`, unless more is said. */
+/** Builds a key-value pair that was put once, at `modRevision`, unless `overrides` changes that. */
 export function version(key: string, value: string, modRevision: number, overrides: Partial<KeyValue> = {}): KeyValue {
   return { key, value, modRevision, createRevision: modRevision, version: 1, lease: 0n, ...overrides };
 }

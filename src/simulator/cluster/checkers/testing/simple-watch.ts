@@ -1,4 +1,4 @@
-/** A watch that tells what it should, in messages cut by chance. */
+/** A correct watch that splits its events into messages at random. */
 import type { SeededRandom } from "../../../../server/consensus/random.ts";
 import type { WatchEvent } from "../../../../shared/wire/kv.ts";
 import type { CommittedChange, EventTime, WatchRecord } from "../../history.ts";
@@ -6,7 +6,7 @@ import { isInRange } from "../key-range.ts";
 
 export class SimpleWatch {
   readonly record: WatchRecord;
-  /** Everything before this revision was told. */
+  /** The first revision that has not been delivered yet. */
   next: number;
   #isCanceled = false;
 
@@ -15,7 +15,10 @@ export class SimpleWatch {
     this.next = record.startRevision > 0 ? record.startRevision : revision + 1;
   }
 
-  /** Tells all up to a revision, in one message or in fragments, or only that there is nothing. */
+  /**
+   * Delivers all events up to `upTo` in one or two messages. If there are none, it may send a progress message. Cancels
+   * the watch if its next revision is compacted.
+   */
   deliver(
     changes: readonly CommittedChange[],
     upTo: number,

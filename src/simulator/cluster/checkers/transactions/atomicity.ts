@@ -1,6 +1,7 @@
 /**
- * All or nothing: a transaction has written all that it was to write, in every place and once, or nothing in any. Each place
- * says so itself, when everything has come to rest: the stores by their history, the vaults by what is on their disks.
+ * Checks that each transaction applied either all its writes exactly once in every participant, or none of them. The
+ * check runs after all activity has finished, and reads the stores' commits from the reference history and the
+ * simulated databases' commits from their disks.
  */
 import type { TransactionChecker, Transfer } from "../../transactions/history.ts";
 import { violation } from "../describe.ts";

@@ -5,7 +5,10 @@ import type { Transfer } from "../../transactions/history.ts";
 import type { Balance, DatabaseEntry } from "../../transactions/sim-database-state.ts";
 import { transactionCheckers } from "./index.ts";
 
-/** `a 5` of vault0: what is read names its writer, what is written has a number. */
+/**
+ * The part of a transaction in one database. `reads` maps each account to the transaction whose write was read, and
+ * `writes` maps each account to its new balance.
+ */
 interface Branch {
   readonly database: "vault0" | "vault1";
   readonly reads?: Readonly<Record<string, string | null>>;
@@ -54,14 +57,14 @@ function violatedProperty(
 const twoDatabaseTransfer = (told: Transfer["reported"]): Transfer =>
   transfer("t1", told, { database: "vault0", writes: { a: -5 } }, { database: "vault1", writes: { b: 5 } });
 
-test("what happened everywhere, or nowhere, as it was told", () => {
+test("accepts a transaction that committed in all participants or in none, as reported", () => {
   const one = twoDatabaseTransfer("committed");
   assert.equal(violatedProperty([one], { vault0: entries(one, "vault0"), vault1: entries(one, "vault1") }), null);
   assert.equal(violatedProperty([twoDatabaseTransfer("aborted")], { vault0: [], vault1: [] }), null);
   assert.equal(violatedProperty([twoDatabaseTransfer("nothing")], { vault0: [], vault1: [] }), null);
 });
 
-test("half of a transaction, twice the same one, and one that nobody began", () => {
+test("detects a partial commit, a duplicate commit and a commit that no client started", () => {
   const one = twoDatabaseTransfer("committed");
   const [here, there] = [entries(one, "vault0"), entries(one, "vault1")];
   const name = "transaction atomicity";
@@ -70,7 +73,7 @@ test("half of a transaction, twice the same one, and one that nobody began", () 
   assert.equal(violatedProperty([], { vault0: here, vault1: there }), name);
 });
 
-test("an end that was told otherwise, or not told though it can be known", () => {
+test("detects a wrongly reported outcome, and an unknown outcome with several participants", () => {
   const name = "reported outcomes are correct";
   const one = twoDatabaseTransfer("aborted");
   assert.equal(violatedProperty([one], { vault0: entries(one, "vault0"), vault1: entries(one, "vault1") }), name);
@@ -84,7 +87,7 @@ test("an end that was told otherwise, or not told though it can be known", () =>
   assert.equal(violatedProperty([reading], { vault0: [], vault1: [] }), name);
 });
 
-test("an update that was lost changes the sum", () => {
+test("detects a lost update from the total balance", () => {
   const one = twoDatabaseTransfer("committed");
   const two = transfer(
     "t2",
@@ -99,7 +102,7 @@ test("an update that was lost changes the sum", () => {
   );
 });
 
-test("write skew, and what was read of a transaction that aborted", () => {
+test("detects write skew and a read of an uncommitted write", () => {
   const name = "transactions are serializable";
   const one = transfer(
     "t1",

@@ -1,10 +1,10 @@
-/** What each place has really done: the commits of transactions in it, in their order. */
+/** Extracts the transactions that each participant actually committed, in commit order. */
 import type { ReferenceHistory } from "../../history.ts";
 import { ACCOUNTS, OTHER_STORE, STORE, type TransactionHistory } from "../../transactions/history.ts";
 import { STORE_PREFIX } from "../../transactions/prefixed-store.ts";
 import type { Balance, DatabaseEntry } from "../../transactions/sim-database-state.ts";
 
-/** One transaction's share in one place. */
+/** The writes that one transaction committed in one participant. */
 export interface Commit {
   readonly name: string;
   readonly writes: ReadonlyMap<string, Balance>;

@@ -1,4 +1,4 @@
-/** Transfers move, and make nothing: the balances of all places together are what they were in the beginning. */
+/** Checks that transfers conserve money: the balances in all participants must add up to the initial total of 0. */
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { violation } from "../describe.ts";
 import { commitsByParticipant } from "./commits.ts";

@@ -1,4 +1,4 @@
-/** Transactions as a person reads of them. */
+/** Formats a transaction for violation messages. */
 import type { Transfer } from "../../transactions/history.ts";
 
 export function transferText({ name, program, reported, began, ended }: Transfer): string {

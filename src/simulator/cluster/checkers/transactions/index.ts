@@ -1,4 +1,7 @@
-/** What must be true of transactions over several places. One property a file; pure functions, as the other checkers. */
+/**
+ * The checkers for distributed transactions and sagas. Like the other checkers, they are pure functions, one property
+ * per file.
+ */
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { atomicity } from "./atomicity.ts";
 import { constantSum } from "./constant-sum.ts";

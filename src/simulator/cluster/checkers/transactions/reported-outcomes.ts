@@ -1,6 +1,6 @@
 /**
- * What a program was told is what happened: a transaction that was acknowledged is committed, one that was aborted changed
- * nothing. The outcome may be unknown only with a single participant, or with three-phase commit.
+ * Checks that the outcome reported to the client is correct: an acknowledged transaction is committed, and an aborted
+ * one changed nothing. The outcome may be unknown only with a single participant, or with three-phase commit.
  */
 import { isThreePhase } from "../../../../client/transactions/names.ts";
 import type { TransactionChecker } from "../../transactions/history.ts";

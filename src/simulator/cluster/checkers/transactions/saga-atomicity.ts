@@ -1,6 +1,7 @@
 /**
- * Each saga is done whole, or undone whole: of one that is done every step was done once and none undone; of one that was
- * compensated whatever was done is undone. And it ended as programs were told.
+ * Checks that each saga either completes or is fully compensated. In a completed saga, every step ran once and none was
+ * compensated. In a compensated saga, every step that ran was compensated. The final state must match the state
+ * reported to the client.
  */
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { STAGES } from "../../transactions/saga-history.ts";

@@ -1,10 +1,13 @@
-/** What sagas are and have done, by the cluster's history: their records, and what the service did for them. */
+/**
+ * Extracts from the reference history the record of each saga and the effects that the simulated service applied for
+ * it.
+ */
 
 import { decodeRecord, SagaKeys, type SagaRecord } from "../../../../client/transactions/saga/record.ts";
 import type { ReferenceHistory } from "../../history.ts";
 import { SAGA_TYPE, type SagaStep, SERVED } from "../../transactions/saga-history.ts";
 
-/** The service did it at this revision; each time that it did. */
+/** One execution of a step or compensation by the service, at `revision`. */
 export interface SagaEffect {
   readonly step: SagaStep;
   readonly kind: "run" | "compensate";
@@ -16,7 +19,7 @@ export interface CommittedSaga {
   readonly effects: readonly SagaEffect[];
 }
 
-/** By their ids. */
+/** Returns all sagas in the reference history, by ID. */
 export function sagasIn({ changes }: ReferenceHistory): ReadonlyMap<string, CommittedSaga> {
   const keys = new SagaKeys(SAGA_TYPE);
   const found = new Map<string, { record: SagaRecord; readonly effects: SagaEffect[] }>();

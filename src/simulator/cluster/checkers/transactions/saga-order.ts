@@ -1,6 +1,6 @@
 /**
- * Steps are done in their order, when all before them are; compensations in reverse, and only of steps that may have been
- * done: not of one that was never begun, or that is known to have been refused.
+ * Checks that each step runs only after the steps of earlier stages, and that compensations run in reverse order. Only
+ * a step that may have run can be compensated, which excludes steps that never started or were rejected.
  */
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { STAGES } from "../../transactions/saga-history.ts";
@@ -33,9 +33,10 @@ export const sagaOrder: TransactionChecker = {
 
 function isOutOfOrder(first: SagaEffect, second: SagaEffect, wasAcknowledged: boolean): boolean {
   const stages = stageOf(first) - stageOf(second);
-  // An unanswered request can arrive until its own compensation, so also after that of a parallel step.
+  // A request that got no response can arrive at any time before its own compensation, even after the compensation of a
+  // parallel step.
   if (!wasAcknowledged && stages === 0 && first.step !== second.step) return false;
-  // Undoing begins when nothing goes forward any more.
+  // Compensation starts only after all forward steps have stopped.
   if (first.kind !== second.kind) return first.kind === "compensate";
   return first.kind === "run" ? stages > 0 : stages < 0;
 }

@@ -11,7 +11,7 @@ import { SAGA_TYPE, type SagaCall, SERVED, type StartedSaga } from "../../transa
 import { sagaAtomicity } from "./saga-atomicity.ts";
 import { sagaOrder } from "./saga-order.ts";
 
-/** A history of puts, one a revision. */
+/** Builds a reference history with one put per revision. */
 function historyOf(puts: readonly (readonly [key: string, value: string])[]): ReferenceHistory {
   const changes = puts.map(([key, value], at): CommittedChange => {
     const revision = at + 2;
@@ -59,14 +59,14 @@ const ALL = ["hold/run", "pack/run", "pay/run", "send/run", "tell/run"];
 const ATOMICITY = "saga atomicity";
 const ORDER = "saga step order";
 
-test("a saga that is done, and one that was undone in reverse", () => {
+test("accepts a completed saga and a saga compensated in reverse order", () => {
   assert.deepEqual(violatedProperties(saga("done", ALL), "done"), []);
   const undone = ["hold/run", "pay/run", "pack/run", "pack/compensate", "pay/compensate", "hold/compensate"];
   assert.deepEqual(violatedProperties(saga("compensated", undone), "compensated"), []);
   assert.deepEqual(violatedProperties(saga("compensated", []), "nothing"), []);
 });
 
-test("steps that are missing, done twice, or not undone; an end that was told otherwise", () => {
+test("detects a missing, repeated or uncompensated step, a wrongly reported state and a missing record", () => {
   assert.deepEqual(violatedProperties(saga("done", ALL.slice(1)), "done"), [ATOMICITY]);
   assert.deepEqual(violatedProperties(saga("done", [...ALL, "tell/run"]), "done"), [ATOMICITY]);
   assert.deepEqual(violatedProperties(saga("compensated", ["hold/run"]), "compensated"), [ATOMICITY]);
@@ -74,7 +74,7 @@ test("steps that are missing, done twice, or not undone; an end that was told ot
   assert.deepEqual(violatedProperties(historyOf([]), "nothing"), [ATOMICITY]);
 });
 
-test("compensations forwards, steps before their turn, and what was never done is undone", () => {
+test("detects compensations in forward order, steps out of order and compensation of a step that never ran", () => {
   const forwards = ["hold/run", "pay/run", "hold/compensate", "pay/compensate"];
   assert.deepEqual(violatedProperties(saga("compensated", forwards), "compensated"), [ORDER]);
   assert.deepEqual(
@@ -89,7 +89,7 @@ test("compensations forwards, steps before their turn, and what was never done i
   assert.deepEqual(violatedProperties(saga("compensated", [], failed), "compensated", calls), []);
 });
 
-test("only an unanswered step may arrive after the compensation of a parallel step", () => {
+test("only a step without a response may take effect after the compensation of a parallel step", () => {
   const served = ["hold/run", "pack/run", "pack/compensate", "pay/run", "pay/compensate", "hold/compensate"];
   assert.deepEqual(violatedProperties(saga("compensated", served), "compensated"), []);
   const pay = { run: "done" } as StepRecord;

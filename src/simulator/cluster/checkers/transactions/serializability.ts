@@ -1,7 +1,8 @@
 /**
- * As if one after the other: no circle of committed transactions in which each depends on the one before. One depends on
- * another that wrote what it read (or wrote over), and on one that read what it wrote over. The vaults keep what they have
- * promised locked as stores do, so that this holds over all places.
+ * Checks that the dependency graph of committed transactions has no cycle, and that none read uncommitted data. A
+ * transaction depends on another if it read or overwrote the other's write, or overwrote a version that the other read.
+ * Like the stores, the simulated databases keep prepared branches locked, so the property holds across all
+ * participants.
  */
 import type { TransactionChecker, Transfer } from "../../transactions/history.ts";
 import { violation } from "../describe.ts";
@@ -10,7 +11,7 @@ import { transferText } from "./describe.ts";
 
 const NAME = "transactions are serializable";
 
-/** Why the transaction `to` comes after another one. */
+/** An edge of the dependency graph: transaction `to` must be ordered after the source of the edge. */
 interface Dependency {
   readonly to: string;
   readonly reason: string;
@@ -55,7 +56,7 @@ function dependenciesOf(
   const addEdge = (from: string | undefined, to: string | undefined, reason: string): void => {
     if (from !== undefined && to !== undefined && from !== to) graph.get(from)?.push({ to, reason });
   };
-  /** Of each account, who wrote it after whom; "": in the beginning. */
+  /** For each account, maps each writer to the next writer. "" stands for the initial version. */
   const next = new Map<string, Map<string, string>>();
   for (const { participant, commits } of commitLogs) {
     const last = new Map<string, string>();
@@ -72,7 +73,7 @@ function dependenciesOf(
   for (const { name, reads } of committed.values()) {
     for (const { participant, account, by } of reads) {
       const where = `${account} of ${participant}`;
-      // What it had written itself.
+      // Reading its own write creates no dependency.
       if (by === name) continue;
       if (by !== null) addEdge(by, name, `it read ${where}`);
       addEdge(name, next.get(where)?.get(by ?? ""), `it overwrote the version of ${where} that was read`);
@@ -81,11 +82,11 @@ function dependenciesOf(
   return graph;
 }
 
-/** Null: there is none. */
+/** Returns the edges of a cycle, or null if the graph is acyclic. */
 function findCycle(dependencies: ReadonlyMap<string, readonly Dependency[]>): readonly Dependency[] | null {
   const finished = new Set<string>();
   for (const first of dependencies.keys()) {
-    // Depth first, with the way that led here.
+    // Iterative depth-first search. `path` is the stack of edges from `first` to the current node.
     const path: { readonly edge: Dependency; at: number }[] = [];
     const pathIndex = new Map<string, number>();
     const enter = (edge: Dependency): void => {

@@ -1,7 +1,7 @@
 /**
- * Attempts are counted, so that a message which kills its consumers ends: of those that its consumers are given each has a
- * fence of its own and a greater number than the one before by fences, and none a greater one than there may be. A dead letter
- * that is replayed begins anew.
+ * Checks that attempts are counted, so that a message that crashes its consumers is eventually dead-lettered. Each
+ * delivery of a message has a distinct fencing token. In token order, the attempt numbers increase and never exceed the
+ * limit. Replaying a dead letter resets the count.
  */
 
 import { tokenOf } from "../../../../client/work/queue/layout.ts";

@@ -1,6 +1,6 @@
 /**
- * Checkpoints never go back: those of a task say more and more, each is written by who has the task, and an attempt is given
- * the last one. The same for what is written under the guard of a task.
+ * Checks that the checkpoints of a task only advance, that each is written by the attempt that holds the task, and that
+ * a new attempt starts from the latest one. Writes under a task's guard must also come from the holder.
  */
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { GUARDED_PREFIX, type TaskRun, type WorkChecker, type WorkHistory } from "../../work/history.ts";

@@ -1,6 +1,7 @@
 /**
- * Of an id there is one message, whoever sends it how often: of those that were told of their sends one at most is told that
- * it was the first, all are told the same name, and consumers are given one message of it.
+ * Checks that a deduplication ID yields one message, regardless of how many clients send it and how often. At most one
+ * acknowledged send is reported as the original, all return the same message ID, and consumers receive only that
+ * message.
  */
 import type { WorkChecker } from "../../work/history.ts";
 import { violation } from "../describe.ts";

@@ -1,4 +1,4 @@
-/** Messages and tasks, in words. */
+/** Formats sends, deliveries and task runs for violation messages. */
 import type { DeliveryRecord, Send, TaskRun } from "../../work/history.ts";
 
 export function sendText({ queue, number, program, key, id, outcome }: Send): string {

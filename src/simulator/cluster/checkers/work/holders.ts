@@ -1,7 +1,9 @@
 /**
- * Nobody acknowledges, rejects or writes for what another has: a claim, on the message or its line, is there from the fence
- * of its holder until each write that is made in its name, and nobody began the message anew meanwhile. What was told to be
- * written was, what was refused was not; a message is acknowledged once.
+ * Checks that only the holder of a message acknowledges it, rejects it or writes under its guard. The claim on the
+ * message or its group must exist from the holder's fencing token until the write, with no new attempt in between.
+ *
+ * Also checks that a successful ack or reject was committed, that a refused one was not, and that a message is
+ * acknowledged at most once.
  */
 import type { Violation } from "../../history.ts";
 import {

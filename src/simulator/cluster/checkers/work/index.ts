@@ -1,4 +1,4 @@
-/** What must be true of queues, tasks and schedules. One property a file; pure functions, as the other checkers. */
+/** Checkers for queues, tasks and schedules. Like the other checkers, each is a pure function in its own file. */
 import type { WorkChecker } from "../../work/history.ts";
 import { attempts } from "./attempts.ts";
 import { checkpoints } from "./checkpoints.ts";

@@ -1,7 +1,7 @@
 /**
- * Messages of one key come in the order in which their sends were acknowledged: before the first delivery of a message all
- * those are gone, done or dead, whose send was over before its own was begun. Not for those that are delayed, which come
- * when they are due, nor for replayed ones, which come to the end of their line.
+ * Checks that the messages of a group are delivered in send order. If the send of A was acknowledged before the send of
+ * B began, A must be acknowledged or dead-lettered before B is first delivered. Delayed messages are exempt because
+ * they are delivered when due, and replayed ones because they rejoin at the end of their group.
  */
 
 import { tokenOf } from "../../../../client/work/queue/layout.ts";
@@ -47,7 +47,7 @@ function isStillQueued(lifetimes: ReadonlyMap<string, KeyLifetime>, { token }: S
   return lifetime !== undefined && (lifetime.deleted === null || lifetime.deleted.moment.order > at.order);
 }
 
-/** Of each message: from when to when it was in its line for the first time. */
+/** Returns the lifetime of each message's first key in its group, by message ID. */
 function firstLifetimes(truth: ReferenceHistory): ReadonlyMap<string, KeyLifetime> {
   const lifetimes = new Map<string, KeyLifetime>();
   for (const lifetime of lifetimesUnder(truth, "queue/")) {

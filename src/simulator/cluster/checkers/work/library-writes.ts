@@ -1,4 +1,7 @@
-/** What programs wrote with the library's transactions, and where the library keeps what, as the one history has it. */
+/**
+ * Extracts from the reference history the writes that clients made in the library's transactions, and the library's
+ * claim keys.
+ */
 
 import { tokenOf } from "../../../../client/work/queue/layout.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
@@ -6,7 +9,7 @@ import type { EventTime, ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { DeliveryRecord } from "../../work/history.ts";
 
-/** A value that was put. */
+/** A committed put. */
 export interface Put {
   readonly key: ByteString;
   readonly value: ByteString;
@@ -14,7 +17,7 @@ export interface Put {
   readonly moment: EventTime;
 }
 
-/** All puts of keys under a prefix, in their order. */
+/** Returns all puts of keys under `prefix`, in commit order. */
 export function putsUnder({ changes }: ReferenceHistory, prefix: ByteString): Put[] {
   return changes.flatMap(({ revision, events, committed: moment }) =>
     events
@@ -23,16 +26,16 @@ export function putsUnder({ changes }: ReferenceHistory, prefix: ByteString): Pu
   );
 }
 
-/** Whose writes are checked: a message by its name, and the line that it is in. */
+/** The holder whose writes are checked: its message ID, message group and fencing token. */
 export type Holder = Pick<DeliveryRecord, "token" | "key" | "fence">;
 
-/** Claims of a queue: who had what, from when to when. */
+/** The claims of one queue and their lifetimes. */
 export class Claims {
   readonly #claims: readonly KeyLifetime[];
-  /** When each message was begun, by its name. */
+  /** The revisions at which each attempt started, by message ID. */
   readonly #attemptRevisions: ReadonlyMap<ByteString, readonly number[]>;
 
-  /** @param prefix of the queue: `queue/mail//`, `task/job//` */
+  /** @param prefix the queue's key prefix, such as `queue/mail//` or `task/job//` */
   constructor(truth: ReferenceHistory, prefix: ByteString) {
     this.#claims = lifetimesUnder(truth, `${prefix}c/`);
     const attemptRevisions = new Map<ByteString, number[]>();
@@ -43,7 +46,7 @@ export class Claims {
     this.#attemptRevisions = attemptRevisions;
   }
 
-  /** Why something that was written at a revision was not written by who held it; null: it was. */
+  /** Returns why the holder was not entitled to write at `revision`, or null if it was. */
   checkWrite({ token, key, fence }: Holder, revision: number): string | null {
     const end = key === null ? `/${token}` : `/@${key}`;
     const claim = this.#claims.findLast(
@@ -54,7 +57,8 @@ export class Claims {
       return `the claim was lost at ${claim.deleted.revision}`;
     }
     if (revision <= fence) return `it was written before its fence ${fence}`;
-    // A message of its own is begun with its claim, one in a line each time that it is given out.
+    // An ungrouped message gets a new claim for each attempt. A group's claim spans several attempts, so look for a
+    // later one.
     const later =
       key === null ? undefined : this.#attemptRevisions.get(token)?.find((at) => at > fence && at < revision);
     return later === undefined ? null : `a new attempt started at ${later}`;

@@ -1,7 +1,10 @@
 /**
- * From its send until its acknowledgement a message is at one place: ready, in its line, delayed, or among the dead letters.
- * What takes it away puts it at another, or is the acknowledgement of a consumer. A send that was acknowledged had put it
- * there, one that was refused never does, and consumers are given what was sent.
+ * Checks that from its send until its acknowledgement, a message is in exactly one location: ready, in its message
+ * group, delayed or dead-lettered. A transaction that deletes it must either move it or be a consumer's
+ * acknowledgement.
+ *
+ * Also checks that an acknowledged send stored its message, that a refused send is never delivered, and that consumers
+ * receive only messages that were sent.
  */
 
 import { tokenOf } from "../../../../client/work/queue/layout.ts";
@@ -23,7 +26,7 @@ export const messages: WorkChecker = {
 };
 
 class MessageLocations {
-  /** The revision's moment at which a message was there first, by its name. */
+  /** The sequence number of the commit that first stored each message, by message ID. */
   readonly firstStored = new Map<string, number>();
   readonly #keys = new Map<string, Set<string>>();
 

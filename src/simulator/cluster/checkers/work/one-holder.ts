@@ -1,6 +1,6 @@
 /**
- * A message, or the line of a key, is held by one consumer at a time, by true time, and its holder is told before the claim
- * is gone: the same as of locks.
+ * Checks that a message or message group is held by one consumer at a time, measured in simulator time. As with locks,
+ * the holder of a message must be notified before its claim is deleted.
  */
 import type { WorkChecker } from "../../work/history.ts";
 import { findLateAbort } from "../recipes/abort-before-handover.ts";
@@ -12,7 +12,7 @@ export const oneHolder: WorkChecker = {
   name: NAME,
   source: "client/work/queue/delivery.ts, message-group.ts",
   check({ holdings }, truth) {
-    // The claim of a line outlives what is given out of it.
+    // A group's claim outlives its individual deliveries, so the notification check covers only ungrouped messages.
     const claims = holdings.filter(({ resource }) => resource.startsWith("message "));
     return findOverlap(NAME, holdings) ?? findLateAbort(NAME, claims, truth);
   },

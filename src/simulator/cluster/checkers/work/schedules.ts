@@ -1,6 +1,6 @@
 /**
- * Each time of a schedule fires once: of the times from its beginning until the last that fired none is left out, however
- * late it was, and there is one task of each. That it has ended once is said of all tasks.
+ * Checks that each occurrence of a schedule fires once. From the first occurrence to the last one that fired, none is
+ * skipped, however late it was, and each has one task. The `tasks` checker verifies that those tasks end only once.
  */
 import type { WorkChecker } from "../../work/history.ts";
 import { EVERY, TICK } from "../../work/schedule-operations.ts";
@@ -17,7 +17,7 @@ export const schedules: WorkChecker = {
       .filter(({ type, id }) => type === TICK && id.startsWith(`${EVERY}@`))
       .map(({ id }) => Number(id.slice(EVERY.length + 1)))
       .sort((a, b) => a - b);
-    // One whose outcome is unknown may have begun it anew at any time.
+    // A put with an unknown outcome may have restarted the schedule at any time.
     if (puts.length === 0 || puts.some(({ outcome }) => outcome === "unknown" || outcome === "under way")) return null;
     const first = Math.max(...puts.map((put) => put.first ?? 0));
     const [{ everyMs }] = puts as [(typeof puts)[number]];

@@ -1,8 +1,8 @@
-/** What the one history says of tasks: their records from the submit to the end. */
+/** Extracts the records of each task, from submission to completion, from the reference history. */
 import type { ReferenceHistory } from "../../history.ts";
 import { type Put, putsUnder } from "./library-writes.ts";
 
-/** A task's record, each time that it was put. */
+/** The successive versions of a task's record. */
 export interface TaskHistory {
   readonly type: string;
   readonly id: string;
@@ -11,15 +11,15 @@ export interface TaskHistory {
 
 export interface RecordPut extends Put {
   readonly state: string;
-  /** The message's name, of one that is open. */
+  /** The message ID of an open task. The stored record calls it `token`. */
   readonly token: string;
-  /** The attempt whose result it is; null: there is no result. */
+  /** The index of the run that produced the result, or null if there is no result. */
   readonly run: number | null;
 }
 
 const RECORD = /^task\/([^/]+)\/\/t\/(.*)$/;
 
-/** By `<type> <id>`. */
+/** Returns the history of each task, keyed by `<type> <id>`. */
 export function taskHistories(truth: ReferenceHistory): ReadonlyMap<string, TaskHistory> {
   const histories = new Map<string, TaskHistory & { readonly records: RecordPut[] }>();
   for (const put of putsUnder(truth, "task/")) {
@@ -37,7 +37,7 @@ export function taskHistories(truth: ReferenceHistory): ReadonlyMap<string, Task
     };
     const taskHistory = histories.get(`${type} ${id}`) ?? { type, id, records: [] };
     histories.set(`${type} ${id}`, taskHistory);
-    // Put off: it is the same task, whose message is elsewhere.
+    // The task was postponed: its message moved, but its state is unchanged.
     if (state === "open" && token !== "" && taskHistory.records.at(-1)?.token === token) continue;
     taskHistory.records.push({ ...put, state, token, run: result?.run ?? null });
   }

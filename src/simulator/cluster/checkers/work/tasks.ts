@@ -1,7 +1,7 @@
 /**
- * A task that was submitted ends once, as done, failed or cancelled, whoever submits it how often, and stays as it ended. Its
- * effect is made with its result, by the attempt whose result it is, and never else. Who is told of its end is told the
- * truth, and nobody begins an attempt after it.
+ * Checks that a task ends at most once (done, failed or cancelled) and never changes state afterwards, regardless of
+ * how often it is submitted. Its effect is written only in the transaction that stores its result, by the attempt that
+ * produced the result. The outcomes reported to clients are correct, and no attempt starts after the task has ended.
  */
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { EFFECT_PREFIX, type WorkChecker, type WorkHistory } from "../../work/history.ts";

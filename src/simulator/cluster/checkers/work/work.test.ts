@@ -1,4 +1,4 @@
-/** Each property is kept by a good story, and sees what is wrong in a bad one. */
+/** Each checker must accept a valid history and detect the violation in an invalid one. */
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import type { WorkChecker } from "../../work/history.ts";
@@ -18,8 +18,8 @@ function violationOf(checker: WorkChecker, builder: WorkHistoryBuilder): string 
   return checker.check(builder.history, builder.truth)?.message ?? "nothing";
 }
 
-suite("checkers of work", () => {
-  test("messages that are sent, received and acknowledged, and a task that is done, are all right", () => {
+suite("queue, task and schedule checkers", () => {
+  test("accept a history with acknowledged messages and a completed task", () => {
     const builder = new WorkHistoryBuilder();
     builder.acknowledge(builder.deliver(builder.send()));
     builder.acknowledge(builder.deliver(builder.send({ key: "k" })));
@@ -32,7 +32,7 @@ suite("checkers of work", () => {
     for (const checker of workCheckers) assert.equal(violationOf(checker, builder), "nothing", checker.name);
   });
 
-  test("a message that goes and nobody acknowledged is seen, and one that never was", () => {
+  test("detect a message that is deleted without an ack, never stored, or stored twice", () => {
     const lost = new WorkHistoryBuilder();
     lost.send();
     lost.commit([WorkHistoryBuilder.messageKey(0), null]);
@@ -46,13 +46,13 @@ suite("checkers of work", () => {
     assert.match(violationOf(messages, twice), /several locations/);
   });
 
-  test("what was refused and is received is seen", () => {
+  test("detect the delivery of a message whose send was refused", () => {
     const builder = new WorkHistoryBuilder();
     builder.deliver(builder.send({ outcome: "refused", token: null }));
     assert.match(violationOf(messages, builder), /comes from a refused send/);
   });
 
-  test("who acknowledges what it has lost is seen", () => {
+  test("detect an ack by a consumer that has lost its claim", () => {
     const builder = new WorkHistoryBuilder();
     const send = builder.send();
     const slow = builder.deliver(send);
@@ -62,7 +62,7 @@ suite("checkers of work", () => {
     assert.match(violationOf(holders, builder), /delivery 0 .*: the claim was lost at 4/);
   });
 
-  test("of a line: who acknowledges what was begun anew is seen", () => {
+  test("detect an ack of a grouped message after a new attempt has started", () => {
     const builder = new WorkHistoryBuilder();
     const send = builder.send({ key: "k" });
     builder.commit(["queue/mail//c/00/@k", "p1.1"]);
@@ -73,7 +73,7 @@ suite("checkers of work", () => {
     assert.match(violationOf(holders, builder), /a new attempt started at 5/);
   });
 
-  test("what is acknowledged twice, or refused and made, or told and not made is seen", () => {
+  test("detect a refused ack that was committed, and a successful ack that was not", () => {
     const refused = new WorkHistoryBuilder();
     const delivery = refused.deliver(refused.send());
     refused.acknowledge(delivery);
@@ -88,7 +88,7 @@ suite("checkers of work", () => {
     assert.match(violationOf(holders, misreported), /its ack was reported as successful, but was not committed/);
   });
 
-  test("two who hold a message at once are seen", () => {
+  test("detect two consumers that hold a message at the same time", () => {
     const builder = new WorkHistoryBuilder();
     const granted = (program: string): void => {
       builder.history.holdings.push({
@@ -112,7 +112,7 @@ suite("checkers of work", () => {
     assert.match(violationOf(oneHolder, builder), /p1\.1, .* overlaps with p0\.1/);
   });
 
-  test("a message of a key that overtakes one that was sent before it is seen, but not one that was sent meanwhile", () => {
+  test("detect a message that overtakes an earlier one in its group, unless the sends were concurrent", () => {
     const builder = new WorkHistoryBuilder();
     const first = builder.send({ key: "k" });
     const second = builder.send({ key: "k" });
@@ -122,7 +122,7 @@ suite("checkers of work", () => {
     assert.equal(violationOf(keyOrder, builder), "nothing");
   });
 
-  test("two messages of one id are seen", () => {
+  test("detect two messages with the same deduplication ID", () => {
     const builder = new WorkHistoryBuilder();
     builder.send({ id: "i" });
     builder.send({ id: "i" });
@@ -133,7 +133,7 @@ suite("checkers of work", () => {
     assert.match(violationOf(deduplication, quiet), /is not the only message with its deduplication ID/);
   });
 
-  test("attempts that are not counted, and one too many, are seen; dead letters begin anew", () => {
+  test("detect uncounted attempts and attempts over the limit, but allow a replayed dead letter to restart the count", () => {
     const builder = new WorkHistoryBuilder();
     const send = builder.send();
     builder.deliver(send);
@@ -150,7 +150,7 @@ suite("checkers of work", () => {
     assert.equal(violationOf(attempts, replayed), "nothing");
   });
 
-  test("a task that ends twice, or has its effect without its result, or twice, is seen", () => {
+  test("detect a task that ends twice, or whose effect is missing or not atomic with its result", () => {
     const done = ["task/job//t/t0", '{"state":"done","result":{"run":0}}'] as const;
     const twice = new WorkHistoryBuilder();
     twice.submit();
@@ -168,7 +168,7 @@ suite("checkers of work", () => {
     assert.match(violationOf(tasks, without), /is done without its effect/);
   });
 
-  test("a task that was said to be taken and was not, and an end that is not true, are seen", () => {
+  test("detect an acknowledged submission that was not stored, and a misreported task outcome", () => {
     const builder = new WorkHistoryBuilder();
     const [invoked, returned] = [builder.moment(), builder.moment()];
     const submission = { type: "job", id: "t0", program: "p0.1", invoked, returned, isDuplicate: false };
@@ -181,7 +181,7 @@ suite("checkers of work", () => {
     assert.match(violationOf(tasks, misreported), /saw task t0 as done/);
   });
 
-  test("checkpoints that go back, are written by who lost the task, or are not handed on are seen", () => {
+  test("detect a checkpoint that goes backwards, is written after the claim was lost, or is not passed to the next attempt", () => {
     const back = new WorkHistoryBuilder();
     back.submit();
     back.startRun();
@@ -203,7 +203,7 @@ suite("checkers of work", () => {
     assert.match(violationOf(checkpoints, forgotten), /started from checkpoint 0, but checkpoint 1 was already stored/);
   });
 
-  test("a time that is left out is seen", () => {
+  test("detect a skipped occurrence of a schedule", () => {
     const builder = new WorkHistoryBuilder();
     builder.history.schedules.push({ name: "every", everyMs: 1_000, outcome: "acknowledged", first: 5_000 });
     for (const time of [5_000, 6_000]) builder.commit([`task/tick//t/every%40${time}`, '{"state":"open"}']);

@@ -1,4 +1,6 @@
-/** Stories of programs by hand: what they held and saw, beside a log in which keys come and go when the test says so. */
+/**
+ * Builds recipe histories for tests: what client processes held and observed, and a reference log of puts and deletes.
+ */
 import type { KeyValue } from "../../../../../shared/wire/kv.ts";
 import type { CommittedChange, EventTime, ReferenceHistory } from "../../../history.ts";
 import type { Change, Holding, RecipeHistory } from "../../../recipes/history.ts";
@@ -19,13 +21,13 @@ export class RecipeHistoryBuilder {
     return { changes: this.changes, leases: [], compactions: [] };
   }
 
-  /** Each moment is a millisecond later than the one before. */
+  /** Advances the time by 1 ms and returns it. */
   tick(): EventTime {
     this.#now += 1;
     return { at: this.#now, order: this.#now };
   }
 
-  /** Something is committed. Returns its revision. */
+  /** Commits a put and returns its revision. */
   put(key: string, value = ""): number {
     return this.#commit("put", key, value);
   }
@@ -34,7 +36,7 @@ export class RecipeHistoryBuilder {
     return this.#commit("delete", key, "");
   }
 
-  /** A program was let in, and holds. */
+  /** Records that a client process acquired a resource and still holds it. */
   granted(program: string, key: string, fence: number, overrides: Partial<Holding> = {}): Holding {
     const holding: Holding = {
       resource: "mutex m0",

@@ -1,14 +1,17 @@
-/** Stories of queues and tasks by hand: what programs saw, beside a log in which keys come and go when the test says so. */
+/**
+ * Builds queue and task histories for checker tests: the events that clients observed, and a reference history whose
+ * writes the test controls.
+ */
 
 import { TOKEN_LENGTH } from "../../../../../client/kv/ordered-ids.ts";
 import type { KeyValue, WatchEvent } from "../../../../../shared/wire/kv.ts";
 import type { CommittedChange, EventTime, ReferenceHistory } from "../../../history.ts";
 import type { DeliveryRecord, Send, TaskRun, WorkHistory } from "../../../work/history.ts";
 
-/** A key and its value; null: it is deleted. */
+/** A key and its new value. A null value deletes the key. */
 export type Write = readonly [key: string, value: string | null];
 
-/** The queue of all stories, without lanes that matter. */
+/** The key prefix of the queue in every test history. All messages are in partition 00. */
 const QUEUE = "queue/mail//";
 
 export class WorkHistoryBuilder {
@@ -36,7 +39,7 @@ export class WorkHistoryBuilder {
     return { at: this.#now, order: this.#now };
   }
 
-  /** The name of a message. */
+  /** Returns the message ID of the message with this number. */
   static messageId(number: number): string {
     return `${number}`.padStart(TOKEN_LENGTH, "0");
   }
@@ -49,12 +52,12 @@ export class WorkHistoryBuilder {
     return `${QUEUE}c/00/${WorkHistoryBuilder.messageId(number)}`;
   }
 
-  /** Place of a message in the line of a key. */
+  /** Returns the key that stores a message in the message group `key`. */
   static groupKey(key: string, number: number): string {
     return `${QUEUE}k/00/${key}/${WorkHistoryBuilder.messageId(number)}.${WorkHistoryBuilder.messageId(number)}`;
   }
 
-  /** One transaction. Returns its revision. */
+  /** Commits the writes as one transaction and returns its revision. */
   commit(...writes: readonly Write[]): number {
     const revision = this.changes.length + 2;
     const events = writes.map(([key, value]): WatchEvent => {
@@ -72,7 +75,7 @@ export class WorkHistoryBuilder {
     return revision;
   }
 
-  /** A send that is acknowledged, whose message is there. */
+  /** Stores a message and records its send, which is acknowledged by default. */
   send(overrides: Partial<Send> = {}): Send {
     const number = this.history.sends.length;
     const invoked = this.moment();
@@ -84,7 +87,7 @@ export class WorkHistoryBuilder {
     return this.recordSend({ invoked, token: WorkHistoryBuilder.messageId(number), ...overrides });
   }
 
-  /** What a sender was told, whatever there is. */
+  /** Records a send and its reported outcome, without storing a message. */
   recordSend(overrides: Partial<Send>): Send {
     const send: Send = {
       queue: "mail",
@@ -104,7 +107,7 @@ export class WorkHistoryBuilder {
     return send;
   }
 
-  /** A message is claimed, or was with this fence, and delivered. */
+  /** Records a delivery. Commits a claim first, unless `overrides.fence` is set. */
   deliver({ number, key }: Send, overrides: Partial<DeliveryRecord> = {}): DeliveryRecord {
     const claim = key === null ? WorkHistoryBuilder.claimKey(number) : `${QUEUE}c/00/@${key}`;
     const fence = overrides.fence ?? this.commit([claim, "p1.1"]);
@@ -128,7 +131,7 @@ export class WorkHistoryBuilder {
     return delivery;
   }
 
-  /** It is acknowledged, as its consumer is told. */
+  /** Commits the acknowledgement of a delivery and records it as successful. */
   acknowledge(delivery: DeliveryRecord, ...more: readonly Write[]): void {
     const { index, number, key } = delivery;
     const message = key === null ? WorkHistoryBuilder.messageKey(number) : WorkHistoryBuilder.groupKey(key, number);
@@ -144,7 +147,7 @@ export class WorkHistoryBuilder {
     delivery.outcome = "acknowledged";
   }
 
-  /** An attempt at the task `t0`, whose message is number 0 of its queue. */
+  /** Claims task `t0`, whose message has number 0, and records an attempt. */
   startRun(overrides: Partial<TaskRun> = {}): TaskRun {
     const run: TaskRun = {
       type: "job",
@@ -162,7 +165,7 @@ export class WorkHistoryBuilder {
     return run;
   }
 
-  /** The task `t0` is submitted. */
+  /** Submits task `t0`. */
   submit(): void {
     this.commit(["task/job//t/t0", JSON.stringify({ state: "open", token: WorkHistoryBuilder.messageId(0) })]);
   }
