@@ -30,7 +30,11 @@ const TEST_CLUSTER: Spec<TestClusterOptions> = {
   logger: is.logger,
 };
 
-/** @throws QuorateError `INVALID_ARGUMENT` naming the option that cannot be used */
+/**
+ * Validates the options and fills in the defaults.
+ *
+ * @throws QuorateError `INVALID_ARGUMENT` naming the invalid option
+ */
 export function resolveOptions(options: TestClusterOptions): Required<TestClusterOptions> {
   options = checkOptions("testCluster", options, TEST_CLUSTER);
   const { members = 3, clock = "free", engine = "raft", seed = 1, logger = nullLogger } = options;

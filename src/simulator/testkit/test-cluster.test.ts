@@ -1,10 +1,10 @@
-/** What users do with a test cluster, as they would write it. */
+/** Tests of the test cluster, written the way an application's tests would use it. */
 import assert from "node:assert/strict";
 import { mock, suite, test } from "node:test";
 import type { Quorate } from "../../client/api/quorate.ts";
 import { testCluster } from "./index.ts";
 
-/** A user's program: works as long as it holds the lock, and says how it ended. */
+/** A sample application: works while it holds the lock, and logs why it stopped. */
 async function worker(q: Quorate, events: string[]): Promise<void> {
   const lock = await q.lock("job").acquire();
   events.push("works");
@@ -13,7 +13,7 @@ async function worker(q: Quorate, events: string[]): Promise<void> {
 }
 
 suite("a test cluster", () => {
-  test("a program that loses its lock is told, and stops its work, before another gets it", async () => {
+  test("a client that loses its lock is notified before another client acquires it", async () => {
     await using cluster = await testCluster();
     const [one, other] = [await cluster.connect(), await cluster.connect()];
     const events: string[] = [];
@@ -31,12 +31,12 @@ suite("a test cluster", () => {
     assert.ok((await next).fence > lock.fence);
     assert.deepEqual(events, ["one stops: SESSION_LOST", "other works"]);
     await assert.rejects(one.guard(lock).put("result", "of one"), { code: "SESSION_LOST" });
-    // It may have another one.
+    // The client can acquire the lock again, with a new session.
     await (await next).release();
     assert.ok((await one.lock("job").acquire()).held);
   });
 
-  test("a lease of an hour ends at once, with the time that a test gives", async () => {
+  test("with the manual clock, a killed client's lock is released once the test advances past its 60 s TTL", async () => {
     await using cluster = await testCluster({ members: 1, clock: "manual" });
     const [dead, other] = [await cluster.connect({ sessionTtlMs: 60_000 }), await cluster.connect()];
     const events: string[] = [];
@@ -55,7 +55,7 @@ suite("a test cluster", () => {
     assert.ok((await cluster.play(other.lock("job").tryAcquire()))?.held);
   });
 
-  test("a program is closed at the end of its block, also where time stands still", async () => {
+  test("`await using` closes a client and revokes its lease, even with the manual clock", async () => {
     await using cluster = await testCluster({ members: 1, clock: "manual" });
     const other = await cluster.connect();
     {
@@ -67,7 +67,7 @@ suite("a test cluster", () => {
     await other.close();
   });
 
-  test("a program that was killed or paused is closed at once, and a cluster that was closed says so", async () => {
+  test("closing a killed or paused client does not hang, and a closed cluster rejects connect()", async () => {
     for (const clock of ["free", "manual"] as const) {
       const cluster = await testCluster({ members: 1, clock });
       {
@@ -82,7 +82,7 @@ suite("a test cluster", () => {
     }
   });
 
-  test("a program that is cut off loses its lock by its own clock", async () => {
+  test("a partitioned client loses its lock when the TTL elapses on its own clock", async () => {
     await using cluster = await testCluster({ clock: "manual" });
     const q = await cluster.connect({ sessionTtlMs: 5_000 });
     const events: string[] = [];
@@ -97,7 +97,7 @@ suite("a test cluster", () => {
     assert.ok((await cluster.play(q.lock("job").acquire())).held);
   });
 
-  test("a program that was paused beyond its lease finds out before it does anything", async () => {
+  test("a client that is paused for longer than its TTL sees the lock as lost before it resumes", async () => {
     await using cluster = await testCluster({ clock: "manual" });
     const q = await cluster.connect({ sessionTtlMs: 5_000 });
     const lock = await cluster.play(q.lock("job").acquire());
@@ -109,7 +109,7 @@ suite("a test cluster", () => {
     assert.ok(lock.signal.aborted);
   });
 
-  test("the cluster goes on when its leader dies, and takes it back", async () => {
+  test("the cluster keeps serving after the leader crashes, and the old leader can restart", async () => {
     await using cluster = await testCluster();
     const q = await cluster.connect();
     await q.kv.put("a", "1");
@@ -125,7 +125,7 @@ suite("a test cluster", () => {
     assert.equal((await q.kv.get("a"))?.value, "2");
   });
 
-  test("a minority is refused, and what it is told says so", async () => {
+  test("a write on the minority side of a partition fails with NO_LEADER, and succeeds after healing", async () => {
     await using cluster = await testCluster({ clock: "manual" });
     const q = await cluster.connect();
     await cluster.play(q.kv.put("a", "1"));
@@ -140,7 +140,7 @@ suite("a test cluster", () => {
     assert.equal((await cluster.play(q.kv.get("a")))?.value, "3");
   });
 
-  test("the same test is the same run, for each engine", async () => {
+  test("the same seed produces the same run, with every engine", async () => {
     const run = async (engine: string): Promise<string> => {
       await using cluster = await testCluster({ clock: "manual", engine, seed: 7 });
       const q = await cluster.connect();
@@ -151,7 +151,7 @@ suite("a test cluster", () => {
     for (const engine of ["raft", "paxos", "zab"]) assert.equal(await run(engine), await run(engine));
   });
 
-  test("it works under a runner's fake timers", async () => {
+  test("works when the test runner mocks timers", async () => {
     mock.timers.enable({ apis: ["setTimeout", "setInterval", "setImmediate", "Date"] });
     try {
       await using cluster = await testCluster({ members: 1 });
@@ -163,7 +163,7 @@ suite("a test cluster", () => {
     }
   });
 
-  test("what cannot be used is refused by name", async () => {
+  test("rejects invalid options and arguments with an error that names them", async () => {
     await assert.rejects(testCluster({ members: 0 }), /members is 0: give a whole number from 1 to 9/);
     await assert.rejects(testCluster({ engine: "zap" }), /engine is "zap": give "raft" or "paxos" or "zab"/);
     await using cluster = await testCluster({ members: 1 });

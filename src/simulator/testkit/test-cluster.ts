@@ -1,11 +1,11 @@
 /**
- * A cluster in memory for the tests of programs that use Quorate: whole members and real clients on simulated machines,
- * in virtual time. Everything may happen to it that happens in production, on request and at once: a lease of a minute
- * ends without a minute of waiting.
+ * An in-memory cluster for testing applications that use Quorate. It runs complete members and real clients on
+ * simulated machines, in virtual time. A test can trigger production failures on demand and without waiting: a
+ * one-minute lease expires without a minute passing.
  *
- * For: what does a program do when it loses a lock, when its leader dies, when it is cut off. Promises: the library and the
- * members are those of production; the same test makes the same cluster (`seed`). Must not touch any global of its
- * host, so that it works in every test runner.
+ * Use it to test how an application handles a lost lock, a leader crash or a network partition. The library and the
+ * members are the production code, and the same `seed` gives the same cluster. This module must not modify any globals,
+ * so that it works in every test runner.
  */
 
 import { QUORATE, Quorate } from "../../client/api/quorate.ts";
@@ -45,13 +45,15 @@ const CONNECT: Spec<TestConnectOptions> = { ...LIMITS, sessionTtlMs: QUORATE.ses
 /** A member or client that can be partitioned from the others. */
 export type Party = TestMember | Quorate;
 
-/** Within so much virtual time a cluster does what it can do at all, ms. */
+/** The virtual time to wait for the cluster before reporting a timeout, in ms. */
 const BOUND_MS = 60_000;
 const PEER_PORT = 2380;
 const CLIENT_PORT = 2379;
 const DEFAULT_SESSION_MS = 10_000;
 const KEEPALIVE = { timeMs: 10_000, timeoutMs: 5_000 };
-/** What a lease may take beyond its time to live: an election, and a full time of grace under a new leader. */
+/**
+ * The number of TTLs to wait for a lease to expire. A new leader restarts the TTL, so expiry can take longer than one.
+ */
 const EXPIRY_TTLS = 3;
 
 /**
@@ -90,7 +92,7 @@ export class TestCluster implements AsyncDisposable {
   #isClosed = false;
   #violation: Error | null = null;
 
-  /** @internal `testCluster` makes them. */
+  /** @internal Use `testCluster`. */
   constructor({ members, clock, engine, seed, logger }: Required<TestClusterOptions>) {
     this.#time = new TestTime(clock);
     this.#random = new SeededRandom(seed);
@@ -103,7 +105,7 @@ export class TestCluster implements AsyncDisposable {
     this.members = this.#worldMembers.map((member) => new TestMember(member, waiter));
   }
 
-  /** @internal Starts all. */
+  /** @internal Starts all members, and waits until they serve requests and have a leader. */
   async ready(): Promise<void> {
     for (const member of this.#worldMembers) member.start();
     await this.#waitFor(
@@ -328,15 +330,16 @@ export class TestCluster implements AsyncDisposable {
     this.#network.unblock(other, one);
   }
 
-  /** Whether any member that leads, or all that there are, know a lease. */
+  /** Returns true if any serving, unpaused member has the lease, or if there is no such member to check. */
   #hasLease(id: bigint): boolean {
     const serving = this.#worldMembers.filter((member) => member.serving && !member.paused);
     return serving.length === 0 || serving.some((member) => member.replica?.keyspace.leases.get(id) !== null);
   }
 
   /**
-   * At the end of an `await using` block a program takes its leave of the cluster. One that is dead or
-   * stands still can't, and would be waited for without end; and nobody can play that time where it stands still.
+   * Wraps `quorate.close` so that it cannot hang at the end of an `await using` block. A killed or paused client cannot
+   * close its session, so only its store is closed. With the manual clock, the test cannot call `play` there, so the
+   * wrapper advances time itself.
    */
   #adaptClose(quorate: Quorate, program: ClientProcess): void {
     const close = quorate.close.bind(quorate);

@@ -1,8 +1,12 @@
 import type { WorldMember } from "../cluster/world/member.ts";
 
-/** What a member needs of its cluster. */
+/** The part of the cluster that a `TestMember` needs. */
 export interface ClusterWaiter {
-  /** Lets time pass until something holds. @throws Error naming what did not come */
+  /**
+   * Advances virtual time until `condition` is true.
+   *
+   * @throws QuorateError `TIMEOUT` with `description` in its message
+   */
   until(description: string, condition: () => boolean): Promise<void>;
 }
 
@@ -21,7 +25,7 @@ export class TestMember {
   readonly #member: WorldMember;
   readonly #waiter: ClusterWaiter;
 
-  /** @internal Clusters make their members. */
+  /** @internal Created by `TestCluster`. */
   constructor(member: WorldMember, waiter: ClusterWaiter) {
     this.#member = member;
     this.#waiter = waiter;

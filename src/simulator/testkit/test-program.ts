@@ -8,7 +8,7 @@ import type { ClientProcess } from "../cluster/client-processes/client-process.t
 export class TestProgram {
   readonly #program: ClientProcess;
 
-  /** @internal Clusters make their programs. */
+  /** @internal Created by `TestCluster`. */
   constructor(program: ClientProcess) {
     this.#program = program;
   }

@@ -1,11 +1,11 @@
 /**
- * The time of a test cluster: virtual, so that a minute passes in a moment.
+ * The virtual time of a test cluster, which has two modes:
  *
- * - `free`: it passes as real time does, and faster on request (`advance`, `play`). A program that stands still, at a
- *   breakpoint say, loses no time.
- * - `manual`: it stands still but for `advance` and `play`.
+ * - `free`: time follows real time, and `advance` and `play` fast-forward it. Almost no time passes while the test is
+ *   blocked, for example at a breakpoint.
+ * - `manual`: time advances only during `advance` and `play`.
  *
- * The functions of the host that it needs are taken once, when it is loaded: a test's fake timers change nothing.
+ * The real timer functions are captured when this module loads, so a test's fake timers do not affect it.
  */
 import { performance } from "node:perf_hooks";
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
@@ -16,11 +16,11 @@ export type ClockMode = "free" | "manual";
 
 const host = { setImmediate, setTimeout, clearTimeout, now: () => performance.now() } as const;
 
-/** Between two looks at real time, ms. */
+/** The interval at which the `free` clock samples real time, in ms. */
 const TICK_MS = 1;
-/** The most that passes in one of them, ms. */
+/** The maximum virtual time that passes in one tick, in ms. */
 const MAX_TICK_MS = 50;
-/** Time passes in pieces, between which others who wait for it have their turn, ms. */
+/** Time advances in slices of this many ms, so that concurrent callers can interleave. */
 const SLICE_MS = 100;
 
 export class TestTime {
@@ -34,23 +34,23 @@ export class TestTime {
     this.mode = mode;
   }
 
-  /** Virtual milliseconds since the beginning. */
+  /** Milliseconds of virtual time since the cluster was created. */
   get now(): number {
     return this.timeline.now;
   }
 
-  /** From now on it passes by itself, if it does that. */
+  /** Starts following real time in `free` mode. Does nothing in `manual` mode. */
   start(): void {
     if (this.mode === "free") this.#followFrom(host.now());
   }
 
-  /** Lets so much pass, as quickly as it can. */
+  /** Advances virtual time by `ms`, as fast as possible. */
   async advance(ms: number): Promise<void> {
     const end = this.now + ms;
     await this.until(() => this.now >= end, ms);
   }
 
-  /** Lets time pass until something holds, at most so much of it. Resolves to whether it does. */
+  /** Advances virtual time until `condition` is true, for at most `maxMs`. Returns whether the condition was met. */
   async until(condition: () => boolean, maxMs: number): Promise<boolean> {
     const end = this.now + maxMs;
     while (!condition() && this.now < end && !this.#closed) {
@@ -74,7 +74,7 @@ export class TestTime {
     }, TICK_MS);
   }
 
-  /** The timeline goes on for one at a time. */
+  /** Serializes calls, so that only one advances the timeline at a time. */
   #runExclusive<T>(run: () => Promise<T>): Promise<T> {
     const result = this.#last.then(run);
     this.#last = result.catch(() => undefined);
