@@ -12,7 +12,7 @@ function clockOn(timeline: Timeline): { rate: ClockRate; clock: VirtualClock; pr
   return { rate, process, clock: new VirtualClock(timeline, rate, process) };
 }
 
-test("a timer fires when its clock shows what it was asked for, whatever the clock does meanwhile", async () => {
+test("a timer fires when its clock reaches the due time, despite rate changes and jumps", async () => {
   const rates = fc.double({ min: 0.01, max: 10, noNaN: true });
   const delays = fc.double({ min: 0, max: 1000, noNaN: true });
   const script = fc.array(
@@ -60,7 +60,7 @@ test("a timer fires when its clock shows what it was asked for, whatever the clo
   );
 });
 
-test("a fast clock's timers fire early and a slow one's late, those that wait already too", async () => {
+test("timers fire early on a fast clock and late on a slow one, including pending timers", async () => {
   const timeline = new Timeline(settle);
   const { clock, rate } = clockOn(timeline);
   const fired: number[] = [];
@@ -74,7 +74,7 @@ test("a fast clock's timers fire early and a slow one's late, those that wait al
   assert.equal(clock.now(), 100 + 100 + 500);
 });
 
-test("a leap makes what became due fire at once, in the order in which it was due", async () => {
+test("a jump immediately fires the timers that became due, in order of due time", async () => {
   const timeline = new Timeline(settle);
   const { clock, rate } = clockOn(timeline);
   const fired: string[] = [];
@@ -86,7 +86,7 @@ test("a leap makes what became due fire at once, in the order in which it was du
   assert.deepEqual(fired, ["100 at 50", "300 at 50", "900 at 400"]);
 });
 
-test("each life has a clock from 0, and a wall clock that goes on and may be wrong", async () => {
+test("each incarnation's clock starts at 0; the wall clock is shared and can be shifted", async () => {
   const timeline = new Timeline(settle);
   await timeline.run(500);
   const rate = new ClockRate(timeline);
@@ -102,7 +102,7 @@ test("each life has a clock from 0, and a wall clock that goes on and may be wro
   assert.equal(first.now(), 1000);
 });
 
-test("a cancelled timer does not fire, not even one that fired into a pause", async () => {
+test("a cancelled timer does not fire, even if it became due while the process was paused", async () => {
   const timeline = new Timeline(settle);
   const { clock, process } = clockOn(timeline);
   let fired = 0;
@@ -122,7 +122,7 @@ test("a cancelled timer does not fire, not even one that fired into a pause", as
   assert.equal(fired, 0);
 });
 
-test("soon comes behind what is ready now, and before time goes on", async () => {
+test("soon runs after the events that are already due, and before time advances", async () => {
   const timeline = new Timeline(settle);
   const { clock } = clockOn(timeline);
   const seen: string[] = [];
@@ -136,7 +136,7 @@ test("soon comes behind what is ready now, and before time goes on", async () =>
   assert.deepEqual(seen, ["ready", "ready too", "soon at 0", "later"]);
 });
 
-test("a timer may be as long as it likes, or never run", async () => {
+test("a delay may exceed 32 bits, and a timer with an infinite delay never fires", async () => {
   const timeline = new Timeline(settle);
   const { clock } = clockOn(timeline);
   const run: number[] = [];
@@ -148,7 +148,7 @@ test("a timer may be as long as it likes, or never run", async () => {
   assert.deepEqual(run, [2 ** 32]);
 });
 
-test("what no clock does is refused", () => {
+test("a NaN delay, a negative jump and an invalid rate are rejected", () => {
   const { clock, rate } = clockOn(new Timeline(settle));
   assert.throws(() => clock.after(Number.NaN, () => {}), /NaN/);
   assert.throws(() => rate.jump(-1), /never goes back/);

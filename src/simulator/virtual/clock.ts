@@ -1,9 +1,10 @@
 /**
- * Clocks of a simulated machine: one that may run fast or slow or leap forward, and a view of it for each process.
+ * Clocks of a simulated machine: a machine clock that can run fast or slow or jump forward, and a view of it for each
+ * process.
  *
- * Times are multiples of 2^-20 ms, so that sums of them are exact: when a timer fires, its clock shows no less than the
- * time it was asked for, whoever computes that. Without that a program that waits for the rest of a time could be
- * called a rounding error too early, for ever.
+ * Times are multiples of 2^-20 ms, so that their sums are exact. When a timer fires, its clock therefore reads at least
+ * the requested time, however the caller computes that time. Otherwise, a rounding error could wake a program slightly
+ * too early, and a program that then waits for the remaining time would loop forever.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { assert } from "../../errors.ts";
@@ -11,16 +12,16 @@ import type { VirtualProcess } from "./process.ts";
 import type { Action, Timeline } from "./timeline.ts";
 
 const STEPS_PER_MS = 2 ** 20;
-/** Unix time at which every virtual world begins, in milliseconds. */
+/** The Unix time at which every simulation starts, in milliseconds. */
 const EPOCH_MS = 1_700_000_000_000;
 
-/** What drives the clocks of one machine, over all lives of its processes. */
+/** The machine clock. It drives the clocks of the machine's processes, and keeps running across their restarts. */
 export class ClockRate {
-  /** What the wall clock differs by, in milliseconds: it may be set to anything. */
+  /** The offset of the wall clock, in milliseconds. It may be set to any value. */
   wallShiftMs = 0;
   readonly #timeline: Timeline;
   #rate = 1;
-  /** What it showed at `#since` (true time), and that it never shows less than. */
+  /** The clock's reading at timeline time `#since`. Later readings are never lower. */
   #baseReading = 0;
   #since: number;
 
@@ -29,13 +30,13 @@ export class ClockRate {
     this.#since = timeline.now;
   }
 
-  /** Milliseconds that it shows; never less than before. */
+  /** Returns the clock's reading in milliseconds. It never decreases. */
   now(): number {
     const reading = this.#baseReading + (this.#timeline.now - this.#since) * this.#rate;
     return Math.floor(reading * STEPS_PER_MS) / STEPS_PER_MS;
   }
 
-  /** Milliseconds it counts in a true one; 1 unless set. */
+  /** Clock milliseconds per timeline millisecond. Default: 1. */
   get rate(): number {
     return this.#rate;
   }
@@ -47,19 +48,22 @@ export class ClockRate {
     this.#rescheduleTimers();
   }
 
-  /** Leaps forward, as that of a virtual machine which was asleep. Timers that became due fire at once. */
+  /** Jumps forward, like the clock of a virtual machine that was suspended. Timers that become due fire immediately. */
   jump(ms: number): void {
     assert(ms >= 0 && Number.isFinite(ms), `a clock cannot jump by ${ms} ms: it never goes back`);
     this.#rebase(this.now() + roundUp(ms));
     this.#rescheduleTimers();
   }
 
-  /** The true time at which it shows `shown`, as near as numbers allow. */
+  /** Returns the timeline time at which the clock reaches `reading`, subject to floating-point rounding. */
   trueTimeOf(reading: number): number {
     return this.#since + (reading - this.#baseReading) / this.#rate;
   }
 
-  /** A timer for that time fires: it shows it, whatever a division rounded. */
+  /**
+   * Ensures that the clock has reached `reading`. Called when a timer fires, because `trueTimeOf` may have rounded
+   * down.
+   */
   advanceTo(reading: number): void {
     if (this.now() < reading) this.#rebase(reading);
   }
@@ -76,7 +80,7 @@ export class ClockRate {
   }
 }
 
-/** The clock of one life of a process. It begins at 0, as Node's does. */
+/** The clock of one process incarnation. Like Node's monotonic clock, it starts at 0. */
 export class VirtualClock implements Clock {
   readonly #timeline: Timeline;
   readonly #rate: ClockRate;
@@ -110,12 +114,12 @@ export class VirtualClock implements Clock {
     this.#timeline.schedule(this.#timeline.now, new Timer(this.#rate, this.#process, 0, run));
   }
 
-  /** Like `soon`: as late as it may be. */
+  /** Behaves like `soon`, which is the latest timing that the `Clock` interface allows. */
   afterEvent(run: () => void): void {
     this.soon(run);
   }
 
-  /** `ClockRate.jump` of the machine. */
+  /** Moves the machine clock forward. See `ClockRate.jump`. */
   jump(ms: number): void {
     this.#rate.jump(ms);
   }
@@ -123,7 +127,7 @@ export class VirtualClock implements Clock {
 
 class Timer implements Action, Scheduled {
   readonly rate: ClockRate;
-  /** What the machine's clock shows when it fires. */
+  /** The reading of the machine clock at which the timer fires. */
   readonly due: number;
   entry: Scheduled | null = null;
   readonly #process: VirtualProcess;
@@ -142,7 +146,7 @@ class Timer implements Action, Scheduled {
     else this.#process.enter(() => this.#call());
   }
 
-  /** Also one that has fired into a paused process is not heard. */
+  /** Cancels the timer, even if it has already fired and its callback is queued in a paused process. */
   cancel(): void {
     this.#run = null;
     this.entry?.cancel();

@@ -4,7 +4,7 @@ import { Pipe, type PipeEnd, type PipeSystem } from "./pipe.ts";
 import type { VirtualProcess } from "./process.ts";
 import type { Action } from "./timeline.ts";
 
-/** The most that one call of a data handler gets of what was waiting. */
+/** The maximum size to which buffered chunks are merged for one call of the data handler. */
 const MAX_READ_BYTES = 64 * 1024;
 
 const ERROR_MESSAGES = {
@@ -12,12 +12,12 @@ const ERROR_MESSAGES = {
   ETIMEDOUT: "the connection timed out: bytes were not acknowledged for too long",
 };
 
-/** The machine that an end is on. */
+/** The machine that hosts one end of a connection. */
 export interface ConnectionHost {
   readonly name: string;
-  /** Whether it has power. */
+  /** True if the machine is powered on. */
   readonly up: boolean;
-  /** The end is closed. */
+  /** Unregisters a connection end that has closed. */
   remove(connection: VirtualConnection): void;
 }
 
@@ -26,7 +26,10 @@ export interface ConnectionEndOptions {
   readonly host: ConnectionHost;
   readonly process: VirtualProcess;
   readonly remote: string;
-  /** Of the accepting end: called when the other end's first packet is here; false: nobody takes it. */
+  /**
+   * Set only for the accepting end. Called when the peer's first packet arrives; returns false to refuse the
+   * connection.
+   */
   readonly accept?: (connection: VirtualConnection) => boolean;
 }
 
@@ -45,14 +48,14 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   #onDrain: (() => void) | null = null;
   #unread: Uint8Array[] = [];
   #paused = false;
-  /** A reading of `#unread` is under way. */
+  /** True while a read of `#unread` is scheduled. */
   #isReadScheduled = false;
-  /** The other end closed, behind `#unread`. */
+  /** True once the peer has closed its end. The close is reported after `#unread` has been delivered. */
   #ended = false;
   #closed = false;
   #reason: Error | null = null;
   #isCloseReported = false;
-  /** Something on the way has forgotten it. */
+  /** True if the connection silently drops all traffic. See `blackhole`. */
   #isBlackholed = false;
 
   constructor(options: ConnectionEndOptions) {
@@ -63,7 +66,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     this.#accept = options.accept ?? null;
   }
 
-  /** Joins both ends; the accepting one learns of it over the way there. */
+  /** Connects the two ends, and notifies the accepting end over the `forward` link. */
   static join(dialling: VirtualConnection, accepting: VirtualConnection, forward: Link, reverse: Link): void {
     const system = dialling.#system;
     dialling.#out = accepting.#in = new Pipe(system, dialling, accepting, forward, reverse);
@@ -77,7 +80,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     return this.#closed;
   }
 
-  /** Where the other end is. */
+  /** The host of the other end. */
   get peerHost(): ConnectionHost {
     return this.#peer.host;
   }
@@ -116,7 +119,10 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     this.#readSoon();
   }
 
-  /** Bytes that the system took still arrive, then the other end is told. Left unread, they make it a reset. */
+  /**
+   * Closes this end. The peer receives the bytes that the kernel has already accepted, and then the close. If this end
+   * has unread data, the peer receives a reset instead of an orderly close.
+   */
   destroy(reason?: Error): void {
     if (this.#closed) return;
     this.#sendClose(this.#unread.length > 0 ? "reset" : "end");
@@ -124,7 +130,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     this.#reportCloseSoon();
   }
 
-  /** Something between both ends broke the connection: both learn of it. */
+  /** Simulates a reset by a middlebox. Both ends fail with ECONNRESET. */
   reset(): void {
     if (this.#closed) return;
     this.#sendClose("reset");
@@ -132,8 +138,8 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
   }
 
   /**
-   * Something between both ends (a firewall that lost its table) passes nothing of it on any more, either way, and tells
-   * nobody. New connections are as good as ever.
+   * Silently drops all further traffic in both directions, like a firewall that has lost its connection table. Neither
+   * end is notified, and new connections are unaffected.
    */
   blackhole(): void {
     for (const end of [this, this.#peer]) {
@@ -142,21 +148,21 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     }
   }
 
-  /** The process died: its system resets what it had open. */
+  /** Resets the connection without calling the close handler, as the kernel does when the owning process dies. */
   abandon(): void {
     if (this.#closed) return;
     this.#sendClose("reset");
     this.#close(null);
   }
 
-  /** The machine lost power: nobody is told. */
+  /** Closes this end because its machine lost power. Neither end is notified. */
   powerOff(): void {
     if (this.#closed) return;
     this.#out.drop();
     this.#close(null);
   }
 
-  /** The connection broke for this end. */
+  /** Closes this end with the given error, without notifying the peer. */
   fail(code: "ECONNRESET" | "ETIMEDOUT"): void {
     if (this.#closed) return;
     this.#out.drop();
@@ -164,7 +170,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     this.#reportCloseSoon();
   }
 
-  /** The pipe's: the other end exists and wants in. */
+  /** Called by the pipe when the peer's first packet arrives. Accepts the connection or resets it. */
   handleOpen(): void {
     if (this.#closed || this.#accept?.(this) !== true) {
       this.#in.respondWithReset();
@@ -172,7 +178,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     }
   }
 
-  /** The pipe's: bytes are here. */
+  /** Called by the pipe when data arrives. */
   handleData(chunk: Uint8Array): void {
     if (this.#isBlackholed) return;
     if (this.#closed) {
@@ -186,7 +192,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     }
   }
 
-  /** The pipe's: the other end closed. */
+  /** Called by the pipe when the peer has closed its end. */
   handleEnd(): void {
     if (this.#closed || this.#isBlackholed) return;
     this.#ended = true;
@@ -194,12 +200,12 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     else this.#end();
   }
 
-  /** The pipe's: the system has taken all that was queued. */
+  /** Called by the pipe when the kernel has accepted all queued bytes. */
   handleDrain(): void {
     if (!this.#closed) this.#onDrain?.();
   }
 
-  /** The timeline's: a reading is due. */
+  /** Called by the timeline when a scheduled read is due. */
   fire(): void {
     this.process.enter(this.#read);
   }
@@ -230,7 +236,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     }
   };
 
-  /** As much as one read of the system gives, at least one chunk. */
+  /** Removes and returns the chunks for one read: as many as fit in `MAX_READ_BYTES`, but at least one. */
   #takeUnread(): Uint8Array[] {
     let bytes = this.#unread[0]?.length ?? 0;
     let count = 1;

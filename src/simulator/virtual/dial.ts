@@ -6,7 +6,7 @@ import type { PipeSystem } from "./pipe.ts";
 import type { VirtualProcess } from "./process.ts";
 import type { Action } from "./timeline.ts";
 
-/** A packet of the handshake that got lost is sent again after this, then after twice of it, and so on. */
+/** The delay before a lost handshake packet is first retransmitted. It doubles with each retry. */
 const FIRST_RETRY_MS = 1000;
 
 export interface DialOptions {
@@ -21,10 +21,11 @@ export interface DialOptions {
 }
 
 /**
- * An attempt to connect.
+ * A connection attempt.
  *
- *     asking ─▶ answering ─▶ connected            asking: on the way there; answering: on the way back
- *       ▲  └────────┴─▶ waiting ─▶ asking         waiting: a packet got lost
+ *     syn ─────▶ reply ─▶ done        syn: the SYN is in flight; reply: the SYN-ACK or reset is in flight
+ *     ▲ └──────────┴─▶ waiting        waiting: a packet was lost, and a retry is scheduled
+ *     └───────────────────┘
  */
 export class Dial implements Action {
   readonly promise: Promise<Connection>;
@@ -32,7 +33,7 @@ export class Dial implements Action {
   #resolve!: (connection: Connection) => void;
   #reject!: (error: Error) => void;
   #state: "syn" | "reply" | "waiting" | "done" = "syn";
-  /** Who answers; null: the system, that nobody listens. */
+  /** The listener that the SYN reached. Null if there was none, in which case the connection is refused. */
   #listener: VirtualListener | null = null;
   #retryMs = FIRST_RETRY_MS;
   readonly #deadline: Scheduled;

@@ -3,19 +3,19 @@ import type { Inode } from "./inode.ts";
 
 export type Node = Inode | Directory;
 
-/** A creation, a removal or (both) a rename. */
+/** A change to a directory: a creation (`added`), a removal (`removed`) or a rename (both). */
 interface NameChange {
   readonly removed: string | null;
   readonly added: string | null;
   readonly node: Node | null;
 }
 
-/** The names in a directory: those that programs see, and those that are durable. */
+/** A directory's entries, in two versions: those visible to processes, and those that are durable. */
 export class Directory {
   path: string;
   #names = new Map<string, Node>();
   readonly #durable = new Map<string, Node>();
-  /** What `sync` will make durable, in order. */
+  /** The changes that the next `sync` will make durable, in order. */
   #pending: NameChange[] = [];
 
   constructor(path: string) {
@@ -38,7 +38,7 @@ export class Directory {
     this.#change({ removed: name, added: null, node: null });
   }
 
-  /** One change: a crash leaves both or none. */
+  /** Renames an entry atomically: a crash keeps either the old name or the new one. */
   rename(from: string, to: string): void {
     this.#change({ removed: from, added: to, node: this.#names.get(from) ?? null });
   }
@@ -48,7 +48,10 @@ export class Directory {
     this.#pending = [];
   }
 
-  /** Power is lost: of the changes that are not durable any may have happened. Settles all that is inside. */
+  /**
+   * Simulates a power failure. Each unsynced change is kept or lost at random, and the same then happens in every
+   * child.
+   */
   crash(random: SeededRandom): void {
     for (const change of this.#pending) if (random.chance(0.5)) applyChange(change, this.#durable);
     this.#pending = [];
@@ -56,13 +59,13 @@ export class Directory {
     for (const node of this.#names.values()) node.crash(random);
   }
 
-  /** Puts a node onto the medium itself, behind everybody's back. */
+  /** Adds an entry that is immediately durable, bypassing system calls. */
   place(name: string, node: Node): void {
     this.#names.set(name, node);
     this.#durable.set(name, node);
   }
 
-  /** Takes a name off the medium itself. */
+  /** Removes an entry durably, bypassing system calls. */
   lose(name: string): void {
     this.#names.delete(name);
     this.#durable.delete(name);

@@ -3,7 +3,7 @@ import type { SeededRandom } from "../../server/consensus/random.ts";
 import type { VirtualProcess } from "./process.ts";
 import type { Action, Timeline } from "./timeline.ts";
 
-/** Shortest and longest, in virtual milliseconds; equal: always that. 0: in the same moment. */
+/** The minimum and maximum delay, in virtual milliseconds. Equal values give a fixed delay; with 0, no time passes. */
 export type DelayRange = readonly [min: number, max: number];
 
 export type DiskOperation =
@@ -18,54 +18,57 @@ export type DiskOperation =
   | "remove"
   | "lock";
 
-/** How long operations take: `readMs` also for names, `writeMs` also for truncations, `syncMs` for making durable. */
+/**
+ * The durations of disk operations. `readMs` also applies to metadata operations, `writeMs` to truncation, and `syncMs`
+ * to directory syncs.
+ */
 export interface DiskLatency {
   readonly readMs: DelayRange;
   readonly writeMs: DelayRange;
   readonly syncMs: DelayRange;
 }
 
-/** A call as its disk sees it. */
+/** The disk's view of a system call in progress. */
 export interface PendingCall {
   readonly operation: DiskOperation;
   readonly path: string;
   readonly process: VirtualProcess;
-  /** Goes on behind a hang. */
+  /** Continues a call that was hung. */
   proceed(): void;
 }
 
-/** What a call needs of its disk. */
+/** The part of the disk that a `DiskCall` depends on. */
 export interface DiskDriver {
   readonly timeline: Timeline;
   readonly random: SeededRandom;
-  /** Counts the step; true: it waits for `proceed`. */
+  /** Counts the step. Returns true if it must hang until `proceed` is called. */
   submit(call: PendingCall): boolean;
-  /** Why the step fails, if a fault is set. */
+  /** Returns the injected error that fails the step, or null if there is none. */
   faultOf(call: PendingCall): Error | null;
-  /** The step has begun: whoever counts may let the machine crash here. */
+  /** Called once the step has started. An observer may crash the machine at this point. */
   onStarted(call: PendingCall): void;
 }
 
-/** One thing that a call does. */
+/** One step of a disk call, such as the write or the sync of `writeAndSync`. */
 export interface Step<T> {
   readonly operation: DiskOperation;
   readonly delay: DelayRange;
-  /** Done when the step begins: the first part of a write. */
+  /** Runs when the step starts. Used for the first part of a write. */
   readonly start?: () => void;
-  /** All of it, or what `start` left. */
+  /** Performs the step, or the rest of it if `start` is set. */
   readonly work: () => T;
-  /** Done in the call itself, without giving up the thread. */
+  /** If set, the step runs synchronously, without yielding to the event loop. */
   readonly inline?: true;
   /**
-   * On a first step: both steps are one system call, which continues while the process is paused. A blocking call also
-   * delays all other events of the process.
+   * Set on a first step if both steps form one system call, which continues while the process is paused. A blocking
+   * call also delays all other events of the process.
    */
   readonly systemCall?: "pooled" | "blocking";
 }
 
 /**
- * A system call under way. What it does happens at its beginning or at its end, as the seed says: between the two others
- * overtake it, and a process that is killed has done it or not.
+ * A system call in flight. The seed decides whether it takes effect when it starts or when it completes. Other calls
+ * can overtake it in between, and if its process is killed, it may or may not have taken effect.
  */
 export class DiskCall<T> implements Action, PendingCall {
   readonly path: string;
@@ -74,7 +77,7 @@ export class DiskCall<T> implements Action, PendingCall {
   readonly #driver: DiskDriver;
   readonly #isBlocking: boolean;
   #step: Step<unknown>;
-  /** What comes behind the first step. */
+  /** The second step. Null if there is none, or once it has started. */
   #last: Step<T> | null;
   #resolve!: (value: T) => void;
   #reject!: (error: Error) => void;
@@ -100,7 +103,7 @@ export class DiskCall<T> implements Action, PendingCall {
     return this.#step.operation;
   }
 
-  /** Of a dead process nothing more is heard. */
+  /** Starts the current step. If the process is dead, does nothing, and the promise never settles. */
   begin(): void {
     if (!this.process.alive) return;
     if (!this.#driver.submit(this)) this.proceed();
@@ -128,7 +131,7 @@ export class DiskCall<T> implements Action, PendingCall {
     driver.timeline.schedule(driver.timeline.now + delay, this);
   }
 
-  /** The step is over. */
+  /** Called by the timeline when the step's delay has elapsed. */
   fire(): void {
     if (!this.process.alive) return;
     if (!this.#isDone) this.#work();

@@ -1,4 +1,4 @@
-/** What is left of a disk's content when a process is killed and when power is lost. */
+/** Tests which data survives on the simulated disk after a process kill and after a power failure. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -6,7 +6,7 @@ import { SeededRandom } from "../../server/consensus/random.ts";
 import { Inode } from "./inode.ts";
 import { bytes, MachineFixture, text } from "./testing/fixture.ts";
 
-test("of each sector that was not synced the old or the new bytes are left, of the size one of the two", () => {
+test("after a power failure, each unsynced sector and the file size are either old or new", () => {
   const write = fc.record({ offset: fc.nat(6000), size: fc.integer({ min: 1, max: 3000 }) });
   const step = fc.oneof(write, fc.record({ truncate: fc.nat(8000) }), fc.constant("sync" as const));
   fc.assert(
@@ -46,7 +46,7 @@ test("of each sector that was not synced the old or the new bytes are left, of t
           `sector at ${at} is neither old nor new`,
         );
       }
-      // The next crash finds nothing to lose.
+      // A second crash has no unsynced data to lose.
       inode.crash(new SeededRandom(seed + 1));
       assert.deepEqual(copy(), afterCrash);
     }),
@@ -54,7 +54,7 @@ test("of each sector that was not synced the old or the new bytes are left, of t
   );
 });
 
-test("every combination of two unsynced sectors happens", () => {
+test("crashes produce every old/new combination of two unsynced sectors", () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 64; seed++) {
     const inode = new Inode("file");
@@ -68,7 +68,7 @@ test("every combination of two unsynced sectors happens", () => {
   assert.deepEqual(seen, new Set(["11", "12", "21", "22"]));
 });
 
-test("of names that were not synced any subset is left, a rename whole or not at all", async () => {
+test("a power failure keeps any subset of unsynced directory changes, and a rename is atomic", async () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 100; seed++) {
     const sim = new MachineFixture(seed);
@@ -99,7 +99,7 @@ test("of names that were not synced any subset is left, a rename whole or not at
   assert.equal(seen.size, 8);
 });
 
-test("a directory that was not synced is lost with all that is inside", async () => {
+test("a power failure can lose an unsynced directory with all its contents", async () => {
   const outcomes = new Set<string>();
   for (let seed = 0; seed < 40; seed++) {
     const sim = new MachineFixture(seed);
@@ -125,7 +125,7 @@ test("a directory that was not synced is lost with all that is inside", async ()
   assert.deepEqual(outcomes, new Set(["ENOENT", "file"]));
 });
 
-test("a kill leaves what was written, also when it was not synced, and of what was under way all, nothing or some pages", async () => {
+test("a kill keeps completed writes even if unsynced, and all, none or some pages of a write in flight", async () => {
   const sizes = new Set<number>();
   for (let seed = 0; seed < 60; seed++) {
     const sim = new MachineFixture(seed);
@@ -156,7 +156,7 @@ test("a kill leaves what was written, also when it was not synced, and of what w
   assert.deepEqual(sizes, new Set([0, 10_000, 4096, 8192]));
 });
 
-test("a sync under way when power is lost has happened or not", async () => {
+test("a sync in flight during a power failure may or may not take effect", async () => {
   const outcomes = new Set<boolean>();
   for (let seed = 0; seed < 40; seed++) {
     const sim = new MachineFixture(seed);
@@ -173,7 +173,7 @@ test("a sync under way when power is lost has happened or not", async () => {
   assert.deepEqual(outcomes, new Set([false, true]));
 });
 
-test("a sync covers what was written before it, not always what came while it was under way", async () => {
+test("a sync covers earlier writes, but not necessarily writes issued while it is in flight", async () => {
   const covered = new Set<boolean>();
   for (let seed = 0; seed < 60; seed++) {
     const sim = new MachineFixture(seed);
@@ -194,7 +194,7 @@ test("a sync covers what was written before it, not always what came while it wa
   assert.deepEqual(covered, new Set([false, true]));
 });
 
-test("a crash at any operation may be ordered from within", async () => {
+test("the onOperation hook can crash the machine at a chosen operation", async () => {
   const sim = new MachineFixture(3);
   const machine = sim.machine("a");
   const { disk } = sim.boot(machine);

@@ -1,6 +1,6 @@
 import type { DiskError, DiskErrorCode } from "../../environment.ts";
 
-/** What a system call on the simulated disk fails with. */
+/** Creates the error of a failed system call on the simulated disk. */
 export function diskFault(code: DiskErrorCode, message: string): DiskError {
   return Object.assign(new Error(`${code}: ${message}`), { code });
 }

@@ -1,4 +1,4 @@
-/** What programs may rely on, and what faults do. What a crash leaves is in disk-crash.test.ts. */
+/** Tests the simulated disk's guarantees and fault injection. Crash behaviour is tested in disk-crash.test.ts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -28,7 +28,7 @@ async function contentOf({ until }: DiskFixture, file: DiskFile): Promise<string
   return text(into);
 }
 
-test("the three ways to open a file", async () => {
+test("the read, write and create modes of open behave as on a real disk, and invalid calls are rejected", async () => {
   const fixture = setUp();
   const { disk, until } = fixture;
   await assert.rejects(until(disk.open("file", "read")), { code: "ENOENT" });
@@ -54,7 +54,7 @@ test("the three ways to open a file", async () => {
   assert.equal(text(into.subarray(0, 2)), "bc");
 });
 
-test("pieces land one behind the other, files grow and shrink, and holes are zero", async () => {
+test("pieces are written consecutively, files grow and shrink, and holes read as zeros", async () => {
   const piece = fc.record({ offset: fc.nat(20_000), sizes: fc.array(fc.nat(9_000), { maxLength: 4 }) });
   const cut = fc.record({ truncate: fc.nat(30_000) });
   await fc.assert(
@@ -94,7 +94,7 @@ test("pieces land one behind the other, files grow and shrink, and holes are zer
   );
 });
 
-test("directories: list is sorted, rename replaces, remove takes all that is inside and forgives what is missing", async () => {
+test("directories: list is sorted, rename replaces its target, and remove is recursive and ignores missing paths", async () => {
   const { disk, until, virtualDisk } = setUp();
   await until(disk.makeDirectory("/d/a/b"));
   for (const name of ["z", "m", "a/b/inner"]) {
@@ -122,7 +122,7 @@ test("directories: list is sorted, rename replaces, remove takes all that is ins
   await assert.rejects(until(disk.open("d/../file", "write")), { code: "EINVAL" });
 });
 
-test("a file that was removed can be used while it is open, and takes no room", async () => {
+test("a removed file stays usable while it is open, and does not count towards disk usage", async () => {
   const fixture = setUp();
   const { disk, until, virtualDisk } = fixture;
   const file = await until(disk.open("file", "create"));
@@ -134,7 +134,7 @@ test("a file that was removed can be used while it is open, and takes no room", 
   assert.deepEqual(virtualDisk.files, []);
 });
 
-test("a directory is locked for one process until it releases it or dies", async () => {
+test("a directory lock is exclusive until its holder releases it or dies", async () => {
   const { sim, machine, disk, until } = setUp();
   await until(disk.makeDirectory("d"));
   const lock = await until(disk.lock("d"));
@@ -148,7 +148,7 @@ test("a directory is locked for one process until it releases it or dies", async
   await assert.rejects(until(next.disk.lock("d")), { code: "EBUSY" });
 });
 
-test("operations take the time that is set, and overtake each other", async () => {
+test("operations take the configured latency and can complete out of order", async () => {
   const { disk, until, virtualDisk, sim } = setUp();
   const file = await until(disk.open("file", "create"));
   virtualDisk.latency = { readMs: [1, 1], writeMs: [2, 3], syncMs: [10, 10] };
@@ -176,7 +176,7 @@ test("operations take the time that is set, and overtake each other", async () =
   assert.equal(await timed(() => file.writeAndSync([bytes("x")], 0)), 0);
 });
 
-test("while a write is under way a reader sees nothing of it, all of it, or some pages", async () => {
+test("while a write is in flight, a reader sees all, none or some pages of it", async () => {
   const seen = new Set<number>();
   for (let seed = 0; seed < 60; seed++) {
     const { disk, until, virtualDisk } = setUp(seed);
@@ -191,7 +191,7 @@ test("while a write is under way a reader sees nothing of it, all of it, or some
   assert.deepEqual(seen, new Set([0, 10_000, 4096, 8192]));
 });
 
-test("a full disk refuses what does not fit, may have written a part, and takes it when there is room", async () => {
+test("a write to a full disk fails with ENOSPC, may be partial, and succeeds once there is space", async () => {
   const { disk, until, virtualDisk } = setUp();
   const file = await until(disk.open("file", "create"));
   await until(file.writeAndSync([new Uint8Array(1000)], 0));
@@ -211,7 +211,7 @@ test("a full disk refuses what does not fit, may have written a part, and takes 
   assert.equal(virtualDisk.used, 2000);
 });
 
-test("a failed operation rejects with EIO, and a failed sync has lost what was not durable", async () => {
+test("a failed operation rejects with EIO, and data from a failed sync is not durable even after another sync", async () => {
   const { disk, until, virtualDisk, machine } = setUp();
   const file = await until(disk.open("file", "create"));
   await until(disk.syncDirectory("/"));
@@ -233,7 +233,7 @@ test("a failed operation rejects with EIO, and a failed sync has lost what was n
   );
 });
 
-test("what hangs goes on when it is let go, and nothing happens before", async () => {
+test("a hung write has no effect until unhang, and then completes", async () => {
   const { disk, until, virtualDisk, sim } = setUp();
   const file = await until(disk.open("file", "create"));
   virtualDisk.hangs = (operation) => operation === "write";
@@ -250,7 +250,7 @@ test("what hangs goes on when it is let go, and nothing happens before", async (
   assert.equal(text(virtualDisk.contentOf("file")), "abc");
 });
 
-test("a write that goes astray lands elsewhere and says it went well", async () => {
+test("a misdirected write lands at the wrong offset and reports success", async () => {
   const { disk, until, virtualDisk } = setUp();
   const file = await until(disk.open("file", "create"));
   virtualDisk.misdirects = (path, offset) => (path === "file" && offset === 0 ? 1024 : 0);
@@ -259,7 +259,7 @@ test("a write that goes astray lands elsewhere and says it went well", async () 
   assert.equal(virtualDisk.contentOf("file")[0], 0);
 });
 
-test("the medium can be changed behind everybody's back", async () => {
+test("place, alter and lose change durable content without system calls", async () => {
   const { disk, until, virtualDisk, machine } = setUp();
   virtualDisk.place("d/e/file", bytes("abcdef"));
   const other = Buffer.from("xyz");
@@ -276,7 +276,7 @@ test("the medium can be changed behind everybody's back", async () => {
   assert.throws(() => virtualDisk.contentOf("d/e/file"), /no file d\/e\/file/);
 });
 
-test("each step of an operation is counted and told, by the name its file has now", async () => {
+test("each step of an operation is counted and reported with the file's current path", async () => {
   const { disk, until, virtualDisk } = setUp();
   const seen: string[] = [];
   const file = await until(disk.open("old", "create"));

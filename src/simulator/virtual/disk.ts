@@ -1,7 +1,7 @@
 /**
- * A disk that loses exactly what a real one may lose, drawn from one seed.
+ * A simulated disk that loses exactly the data that a real disk may lose. One seed determines its random choices.
  *
- * Paths are taken from the root, with or without a slash in front; `files` and the fault switches name them without.
+ * Paths are relative to the root, with or without a leading slash. `files` and the fault hooks use paths without one.
  */
 
 import type { Disk } from "../../environment.ts";
@@ -26,20 +26,25 @@ import type { Timeline } from "./timeline.ts";
 export class VirtualDisk {
   readonly timeline: Timeline;
   readonly random: SeededRandom;
-  /** Steps of operations begun since the start; `writeAndSync` has two. */
+  /** The number of operation steps submitted so far. `writeAndSync` counts as two. */
   operations = 0;
   latency: DiskLatency = { readMs: [0.02, 0.2], writeMs: [0.01, 0.1], syncMs: [0.1, 1] };
   /** Null: direct IO is unavailable, and appends go through the page cache. */
   directIo: DirectIo | null = null;
-  /** Bytes that fit on the disk. */
+  /** The disk's capacity in bytes. */
   capacity: number = Number.POSITIVE_INFINITY;
-  /** True: this operation rejects with EIO; of a sync, the unsynced bytes are lost. */
+  /**
+   * Fault hook. Returning true fails the operation with EIO. After a failed sync, the unsynced bytes never become
+   * durable.
+   */
   fails: (operation: DiskOperation, path: string) => boolean = () => false;
-  /** Whether the operation waits for `unhang`. */
+  /** Fault hook. Returning true makes the operation hang until `unhang` is called. */
   hangs: (operation: DiskOperation, path: string) => boolean = () => false;
-  /** Bytes to add to the offset of a write that goes astray. */
+  /** Fault hook for misdirected writes. Returns the number of bytes to add to a write's offset. */
   misdirects: (path: string, offset: number) => number = () => 0;
-  /** Called when an operation has begun, done or not: here a test may crash the machine. */
+  /**
+   * Called when an operation has started, whether or not it has taken effect yet. A test may crash the machine here.
+   */
   onOperation: (number: number, operation: DiskOperation, path: string) => void = () => undefined;
   readonly #root = new Directory("");
   readonly #locks = new Map<string, VirtualProcess>();
@@ -73,14 +78,14 @@ export class VirtualDisk {
     return this.#used;
   }
 
-  /** Paths of all files that programs see, in the order in which they got there. */
+  /** The paths of all files visible to processes, depth first, in the order in which directory entries were added. */
   get files(): string[] {
     const found: string[] = [];
     visitFiles(this.#root, (inode) => found.push(inode.path));
     return found;
   }
 
-  /** A copy of what readers see. */
+  /** Returns a copy of a file's visible content, including unsynced writes. */
   contentOf(path: string): Uint8Array {
     const inode = this.#file(path);
     const content = new Uint8Array(inode.size);
@@ -88,12 +93,12 @@ export class VirtualDisk {
     return content;
   }
 
-  /** Changes a file on the medium itself, behind everybody's back. */
+  /** Modifies both the cached and the durable content of a file, bypassing system calls. */
   alter(path: string, change: (content: Uint8Array) => void): void {
     this.#file(path).alter(change);
   }
 
-  /** Puts a file onto the medium itself, with the directories it needs. */
+  /** Creates a durable file and any missing parent directories, bypassing system calls. */
   place(path: string, content: Uint8Array): void {
     const names = split(path);
     const name = names.pop();
@@ -112,7 +117,7 @@ export class VirtualDisk {
     this.#recount();
   }
 
-  /** Takes a file, or a directory, off the medium itself. */
+  /** Durably removes a file or directory, bypassing system calls. */
   lose(path: string): void {
     const { directory, name } = this.#parent(path);
     const node = directory.get(name);
@@ -120,27 +125,27 @@ export class VirtualDisk {
     if (node !== undefined) this.#unlink(node);
   }
 
-  /** Lets go of what hangs, or of a part of it. */
+  /** Resumes the hung operations that satisfy `matches`, or all of them by default. */
   unhang(matches: (operation: DiskOperation, path: string) => boolean = () => true): void {
     const hung = this.#hung;
     this.#hung = hung.filter(({ operation, path }) => !matches(operation, path));
     for (const call of hung) if (call.process.alive && matches(call.operation, call.path)) call.proceed();
   }
 
-  /** Power is lost: what is not durable is lost or torn. Whoever used the disk must be dead. */
+  /** Simulates a power failure: unsynced data may be lost or torn. All processes that use the disk must be dead. */
   crash(): void {
     this.#hung = [];
     this.#root.crash(this.random);
     this.#recount();
   }
 
-  /** How many of the bytes by which a file is to grow fit. */
+  /** Returns how many of the `growth` additional bytes fit on the disk. An unlinked file can always grow. */
   allowedGrowth(inode: Inode, growth: number): number {
     if (!inode.linked || growth === 0) return growth;
     return Math.min(growth, Math.max(0, this.capacity - this.#used));
   }
 
-  /** A file's size has changed. */
+  /** Updates the disk usage after a file's size changed by `growth` bytes, which may be negative. */
   resized(inode: Inode, growth: number): void {
     if (inode.linked) this.#used += growth;
   }
@@ -154,7 +159,7 @@ export class VirtualDisk {
     return call.promise;
   }
 
-  /** The disk as one process sees it, as long as it lives. */
+  /** Returns the `Disk` interface for one process. Its calls stop completing when the process dies. */
   attach(process: VirtualProcess): Disk {
     const run = <T>(operation: DiskOperation, path: string, work: () => T): Promise<T> => {
       const delay = this.latency[operation === "sync" ? "syncMs" : "readMs"];
@@ -236,7 +241,7 @@ export class VirtualDisk {
     };
   }
 
-  /** No name leads to it any more. */
+  /** Marks a file, or every file under a directory, as unlinked and frees its space. */
   #unlink(node: Node): void {
     const free = (inode: Inode): void => {
       this.#used -= inode.size;
@@ -287,14 +292,17 @@ export class VirtualDisk {
   }
 }
 
-/** @throws DiskError for a path that climbs up: nothing here needs one. */
+/**
+ * Splits a path into its components.
+ * @throws DiskError if the path contains "..", which the simulator does not support.
+ */
 function split(path: string): string[] {
   const names = pathComponents(path);
   if (names.includes("..")) throw diskFault("EINVAL", `${path} contains "..": give the path from the root`);
   return names;
 }
 
-/** Nothing to leave out: no empty name, no name that is a dot. */
+/** Matches a path that needs no normalization: no component is empty or starts with a dot. */
 const NORMALIZED_PATH = /^[^/.][^/]*(?:\/[^/.][^/]*)*$/;
 
 function pathComponents(path: string): string[] {

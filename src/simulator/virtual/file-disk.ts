@@ -18,7 +18,7 @@ export interface DirectIo {
   readonly onEvent: (event: DirectWriteEvent) => void;
 }
 
-/** What a file needs of its disk. */
+/** The part of the disk that a `VirtualFile` depends on. */
 export interface FileDisk {
   readonly timeline: { readonly now: number };
   readonly latency: DiskLatency;
@@ -27,8 +27,8 @@ export interface FileDisk {
   readonly misdirects: (path: string, offset: number) => number;
   run<T>(process: VirtualProcess, path: string, first: Step<T>): Promise<T>;
   run<T>(process: VirtualProcess, path: string, first: Step<unknown>, last: Step<T>): Promise<T>;
-  /** How many of the bytes by which a file is to grow fit. */
+  /** Returns how many of the `growth` additional bytes fit on the disk. */
   allowedGrowth(inode: Inode, growth: number): number;
-  /** A file's size has changed. */
+  /** Updates the disk usage after a file's size changed by `growth` bytes, which may be negative. */
   resized(inode: Inode, growth: number): void;
 }

@@ -7,9 +7,11 @@ import type { FileDisk } from "./file-disk.ts";
 import type { Inode } from "./inode.ts";
 import type { VirtualProcess } from "./process.ts";
 
-/** Up to this size a batch goes into the page cache in the call itself, as it does on the real disk. */
+/**
+ * `writeAndSync` writes a batch up to this size to the page cache synchronously, as the real disk implementation does.
+ */
 const SMALL_BATCH_BYTES = 64 * 1024;
-/** What a write that is killed on its way may be cut into. */
+/** The granularity at which a kill can cut off a write in flight. */
 const PAGE_BYTES = 4096;
 
 /** An open file. */
@@ -94,7 +96,7 @@ export class VirtualFile implements DiskFile {
     return this.#disk.run(this.#process, this.#inode.path, step);
   }
 
-  /** How much of a write happens when it begins: nothing, all, or some pages. */
+  /** Chooses how many bytes of a write take effect when it starts: none, all, or some whole pages. */
   #initialBytes(bytes: number): number {
     const { random } = this.#disk;
     const pages = Math.ceil(bytes / PAGE_BYTES);
@@ -124,14 +126,17 @@ export class VirtualFile implements DiskFile {
     const before = inode.size;
     const growth = to > from ? Math.max(0, offset + to - before) : 0;
     const missing = growth - disk.allowedGrowth(inode, growth);
-    // Of what does not fit, a part may have been written.
+    // A write that does not fit may still be partially applied.
     const end = missing === 0 ? to : from + disk.random.below(Math.max(0, to - missing - from) + 1);
     inode.write(pieces, from, end, offset);
     disk.resized(inode, inode.size - before);
     if (missing > 0) throw diskFault("ENOSPC", "no space left on the device");
   }
 
-  /** @throws DiskError if this is no offset or size. */
+  /**
+   * Returns `bytes` unchanged.
+   * @throws DiskError EINVAL if it is not a valid offset or size.
+   */
   #checkOffset(bytes: number): number {
     if (Number.isSafeInteger(bytes) && bytes >= 0) return bytes;
     throw diskFault("EINVAL", `${this.path}: invalid offset or size ${bytes}; use a non-negative integer`);

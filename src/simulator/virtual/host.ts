@@ -2,21 +2,21 @@ import type { Address, Connection, Listener } from "../../environment.ts";
 import type { ConnectionHost, VirtualConnection } from "./connection.ts";
 import type { VirtualProcess } from "./process.ts";
 
-/** The first of the ports that are given to whoever asks for any. */
+/** The first ephemeral port. */
 const FIRST_EPHEMERAL_PORT = 49_152;
 
-/** Names under which every host reaches itself. */
+/** The loopback names, by which every host reaches itself. */
 const LOOPBACK: ReadonlySet<string> = new Set(["localhost", "127.0.0.1", "::1"]);
 
-/** What one listens on to be reached by every name. */
+/** The wildcard addresses. A listener bound to one is reachable under every name of the host. */
 const WILDCARD: ReadonlySet<string> = new Set(["0.0.0.0", "::"]);
 
-/** Whether `name` means the host itself whoever asks, as an address to connect to. */
+/** Returns true if `name` is a loopback name, which always refers to the connecting host. */
 export function isLoopback(name: string): boolean {
   return LOOPBACK.has(name);
 }
 
-/** A machine as the network knows it: its ports and the ends of connections it has. */
+/** The network's view of a machine: its listeners and its connection ends. */
 export class VirtualHost implements ConnectionHost {
   readonly name: string;
   up = false;
@@ -32,7 +32,7 @@ export class VirtualHost implements ConnectionHost {
     return [...this.#connections];
   }
 
-  /** A port that nobody uses. */
+  /** Allocates an unused ephemeral port. */
   allocatePort(): number {
     while (this.#listeners.has(this.#nextPort)) this.#nextPort++;
     return this.#nextPort++;
@@ -53,7 +53,10 @@ export class VirtualHost implements ConnectionHost {
     return listener;
   }
 
-  /** Who takes connections at a port. One that listens on loopback is there for the host itself alone. */
+  /**
+   * Returns the listener on `port`, or null if there is none. A listener bound to loopback is visible only to its own
+   * host.
+   */
   listenerAt(port: number, isLocal: boolean): VirtualListener | null {
     const listener = this.#listeners.get(port);
     if (listener === undefined) return null;
@@ -68,13 +71,13 @@ export class VirtualHost implements ConnectionHost {
     this.#connections.delete(connection);
   }
 
-  /** A process died: the system closes what it had open. */
+  /** Closes the listeners and resets the connections of a process that died, as the kernel would. */
   abandon(process: VirtualProcess): void {
     for (const [port, listener] of this.#listeners) if (listener.process === process) this.#listeners.delete(port);
     for (const connection of this.connections) if (connection.process === process) connection.abandon();
   }
 
-  /** Power is lost. */
+  /** Simulates a power failure: drops all listeners and connections without notifying the peers. */
   powerOff(): void {
     this.up = false;
     this.#listeners.clear();
@@ -97,7 +100,7 @@ export class VirtualListener implements Listener {
     this.#unbind = unbind;
   }
 
-  /** Hands a connection over; false: it is closed. */
+  /** Passes a connection to the listener's process. Returns false if the listener is closed or the process is dead. */
   accept(connection: VirtualConnection): boolean {
     if (this.#closed || !this.process.alive) return false;
     for (const other of this.#accepted) if (other.closed) this.#accepted.delete(other);
@@ -108,7 +111,7 @@ export class VirtualListener implements Listener {
     return true;
   }
 
-  /** Ends the connections it accepted, too. */
+  /** Stops listening and closes all accepted connections. */
   close(): Promise<void> {
     if (!this.#closed) {
       this.#closed = true;

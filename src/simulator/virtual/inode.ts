@@ -1,24 +1,24 @@
 import type { SeededRandom } from "../../server/consensus/random.ts";
 
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512;
 const MIN_CAPACITY = 1024;
-/** From here on room for a file's growth is taken less generously. */
+/** Buffers of at least this size grow by a factor of 2 instead of 4. */
 const LARGE_BUFFER_BYTES = 64 * 1024;
 
 /**
- * What a file holds: what readers see (the page cache) and what is durable.
+ * A file's data, in two versions: the content that readers see (the page cache) and the durable content.
  *
- *     content  |==========|==========|=====|      written by `write`, seen by `read`
- *     dirty         .          #        #         sectors that differ, or may
- *     durable  |==========|----------|            what a crash leaves for certain
+ *     content  |==========|==========|=====|      written by `write`, returned by `read`
+ *     dirty         .          #        #         sectors in which the versions may differ
+ *     durable  |==========|----------|            the content as of the last sync
  */
 export class Inode {
-  /** What it is called now, or was called last. */
+  /** The file's current path, or its last one if it has been unlinked. */
   path: string;
-  /** Whether a name leads to it: only then it takes room. */
+  /** True while a directory entry refers to the file. Only linked files count towards disk usage. */
   linked = true;
-  /** Behind `#size` all is zero, as in every part of a file that was never written. */
+  /** The visible content. All bytes past `#size` are zero, like every part of a file that was never written. */
   #content: Uint8Array = new Uint8Array(0);
   #size = 0;
   #durable: Uint8Array = new Uint8Array(0);
@@ -32,12 +32,12 @@ export class Inode {
     this.path = path;
   }
 
-  /** Bytes that readers see. */
+  /** The size that readers see, in bytes. */
   get size(): number {
     return this.#size;
   }
 
-  /** Returns the bytes read: 0 at the end. */
+  /** Returns the number of bytes read, which is 0 at the end of the file. */
   read(into: Uint8Array, offset: number): number {
     const end = Math.min(this.#size, offset + into.length);
     if (end <= offset) return 0;
@@ -45,7 +45,7 @@ export class Inode {
     return end - offset;
   }
 
-  /** Writes bytes `from` to `to` of all pieces, each at `offset` plus its place in them. */
+  /** Writes the range [`from`, `to`) of the concatenated pieces. Byte i goes to file position `offset + i`. */
   write(pieces: readonly Uint8Array[], from: number, to: number, offset: number): void {
     if (to <= from) return;
     if (offset + to > this.#size) this.#resize(offset + to);
@@ -66,7 +66,7 @@ export class Inode {
     if (size !== this.#size) this.#resize(size);
   }
 
-  /** All that was written is durable. */
+  /** Makes the dirty sectors and the file size durable. */
   sync(): void {
     if (this.#durableSize !== this.#size) {
       this.#durable = resizeBuffer(this.#durable, this.#durableSize, this.#size);
@@ -84,7 +84,10 @@ export class Inode {
     this.clearDirty();
   }
 
-  /** The sectors from `start` to `end` are durable, and so is the size that is needed to read them. Others stay dirty. */
+  /**
+   * Makes the sectors that cover bytes `start` to `end` durable, and extends the durable size to include them. Other
+   * sectors stay dirty.
+   */
   syncRange(start: number, end: number): void {
     const from = Math.floor(start / SECTOR_BYTES);
     const to = Math.ceil(end / SECTOR_BYTES);
@@ -98,14 +101,20 @@ export class Inode {
     else this.#dirty.fill(0, from, to);
   }
 
-  /** As Linux does when a sync fails: all counts as written, and the next sync has nothing to do. */
+  /**
+   * Marks all sectors as clean without making them durable. Linux does this when a sync fails, so the next sync skips
+   * them.
+   */
   clearDirty(): void {
     if (this.#dirtyTo > 0) this.#dirty.fill(0, this.#dirtyFrom, this.#dirtyTo);
     this.#dirtyFrom = Number.POSITIVE_INFINITY;
     this.#dirtyTo = 0;
   }
 
-  /** Power is lost: of each sector that is not durable the old or the new bytes stay, of the size one of the two. */
+  /**
+   * Simulates a power failure. Each dirty sector keeps either its old or its new bytes, and the size is either old or
+   * new.
+   */
   crash(random: SeededRandom): void {
     const size =
       this.#dirtyTo === 0 || (this.#size !== this.#durableSize && random.chance(0.5)) ? this.#durableSize : this.#size;
@@ -115,21 +124,21 @@ export class Inode {
       if (this.#dirty[sector] === 0 || !random.chance(0.5)) continue;
       const start = sector * SECTOR_BYTES;
       const end = Math.min(size, start + SECTOR_BYTES);
-      // A sector that was cut off has no new bytes: its old ones stay where the old size stayed.
+      // A sector that was truncated away has no new bytes. If the old size survives, so do the sector's old bytes.
       if (start < Math.min(size, this.#size)) surviving.set(this.#content.subarray(start, end), start);
     }
     this.#setContent(surviving);
   }
 
-  /** Changes what is on the medium and what readers see of it. */
+  /** Applies `change` to both the visible and the durable content. */
   alter(change: (content: Uint8Array) => void): void {
     change(this.#content.subarray(0, this.#size));
     change(this.#durable.subarray(0, this.#durableSize));
   }
 
-  /** Replaces all, durably. */
+  /** Durably replaces the entire content. */
   place(content: Uint8Array): void {
-    // Not slice: that of a Buffer is no copy.
+    // `slice` would not copy the bytes if `content` is a Buffer.
     this.#setContent(new Uint8Array(content));
   }
 
@@ -143,7 +152,7 @@ export class Inode {
     this.#dirtyTo = 0;
   }
 
-  /** What is new or gone is dirty. */
+  /** Changes the size, and marks the added or removed range as dirty. */
   #resize(size: number): void {
     const old = this.#size;
     this.#content = resizeBuffer(this.#content, old, size);
@@ -162,14 +171,17 @@ export class Inode {
   }
 }
 
-/** `bytes` of a file whose size changes: zero from the smaller of both sizes on. */
+/**
+ * Resizes the buffer of a file whose size changes from `old` to `size`. All bytes past the smaller size are zero
+ * afterwards.
+ */
 function resizeBuffer(bytes: Uint8Array, old: number, size: number): Uint8Array {
   if (size > bytes.length) return growBuffer(bytes, size, MIN_CAPACITY);
   if (size < old) bytes.fill(0, size, old);
   return bytes;
 }
 
-/** By far, so that appending copies each byte but a few times. */
+/** Returns a larger copy of `bytes`. Capacity grows geometrically, so that appends copy each byte only a few times. */
 function growBuffer(bytes: Uint8Array, size: number, minCapacity: number): Uint8Array {
   const larger = new Uint8Array(
     Math.max(size, bytes.length * (bytes.length < LARGE_BUFFER_BYTES ? 4 : 2), minCapacity),

@@ -1,13 +1,13 @@
 import type { SeededRandom } from "../../server/consensus/random.ts";
 import type { Action, Timeline } from "./timeline.ts";
 
-/** How a way is unless something is set. Delays in virtual milliseconds. */
+/** The default delays of a link, in virtual milliseconds. */
 export interface LinkDefaults {
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
 }
 
-/** Something that is on its way, until it arrives. */
+/** A packet or other event that is in transit on a link. */
 export abstract class InTransit implements Action {
   readonly link: Link;
   arrival: number;
@@ -19,7 +19,7 @@ export abstract class InTransit implements Action {
 
   abstract fire(): void;
 
-  /** It arrives earlier than it would have. */
+  /** Records an earlier arrival time. The caller reschedules the event. */
   expedite(arrival: number): void {
     this.arrival = arrival;
   }
@@ -38,11 +38,14 @@ class ControlPacket extends InTransit {
   }
 }
 
-/** The way from one host to another; the way back is another one. All fields may be set at any time. */
+/**
+ * A one-way link from one host to another; the reverse direction is a separate link. All settings may be changed at any
+ * time.
+ */
 export class Link {
   minDelayMs: number;
   maxDelayMs: number;
-  /** Chance that a write resets its connection instead. */
+  /** The probability that a write resets its connection instead of sending data. */
   resetRate = 0;
   readonly random: SeededRandom;
   readonly #timeline: Timeline;
@@ -50,10 +53,10 @@ export class Link {
   readonly #onUnblocked: () => void;
   #bytesPerMs = Number.POSITIVE_INFINITY;
   #blocks = 0;
-  /** When the last of the bytes before has left. */
+  /** The time at which all bytes queued on the link will have been transmitted. */
   #freeAt = 0;
 
-  /** @param opened called when bytes that were held up may go on. */
+  /** @param onUnblocked Called when the link is unblocked, so that held packets can be retransmitted. */
   constructor(timeline: Timeline, random: SeededRandom, defaults: LinkDefaults, onUnblocked: () => void) {
     this.#timeline = timeline;
     this.random = random;
@@ -63,7 +66,7 @@ export class Link {
     this.maxDelayMs = defaults.maxDelayMs;
   }
 
-  /** Below infinity the line is clogged: bytes wait for those before them, of all connections. */
+  /** The bandwidth, which all connections on the link share. If it is finite, bytes queue behind those sent earlier. */
   get bytesPerMs(): number {
     return this.#bytesPerMs;
   }
@@ -74,7 +77,10 @@ export class Link {
     if (isCleared) this.#clearBacklog();
   }
 
-  /** Nothing arrives: the sender's system holds it and tries again, as TCP does, for as long as it has patience. */
+  /**
+   * True while the link delivers nothing. As in TCP, the sender's kernel keeps the data and retransmits it until it
+   * times out.
+   */
   get blocked(): boolean {
     return this.#blocks > 0;
   }
@@ -85,7 +91,7 @@ export class Link {
     if (before > 0 && this.#blocks === 0) this.#onUnblocked();
   }
 
-  /** Blocks once more: it is open again when each of these was taken back. */
+  /** Blocks the link. Blocks nest: the link reopens once each has been matched by an `unblock`. */
   block(): void {
     this.#blocks++;
   }
@@ -95,7 +101,7 @@ export class Link {
     else if (this.#blocks > 1) this.#blocks--;
   }
 
-  /** As it was in the beginning. */
+  /** Restores the default settings and removes all blocks. */
   heal(): void {
     this.minDelayMs = this.#defaults.minDelayMs;
     this.maxDelayMs = this.#defaults.maxDelayMs;
@@ -104,7 +110,7 @@ export class Link {
     this.blocked = false;
   }
 
-  /** All that waits on the line arrives soon: it is as wide as it was. */
+  /** Clears the backlog when the bandwidth limit is lifted: everything in transit arrives within `maxDelayMs`. */
   #clearBacklog(): void {
     this.#freeAt = 0;
     const latest = this.#timeline.now + this.maxDelayMs;
@@ -115,13 +121,13 @@ export class Link {
     });
   }
 
-  /** Sends next to nothing, and lets `action` happen so long after it has arrived. */
+  /** Sends a packet of negligible size, and fires `action` `extraDelayMs` after it arrives. */
   send(action: Action, extraDelayMs = 0): void {
     const arrival = this.arrivalOf(0) + extraDelayMs;
     this.#timeline.schedule(arrival, new ControlPacket(this, arrival, action));
   }
 
-  /** When bytes that leave now arrive. They take their turn on the line. */
+  /** Reserves bandwidth for `bytes` bytes sent now, and returns their arrival time. */
   arrivalOf(bytes: number): number {
     let departure = this.#timeline.now;
     if (this.bytesPerMs !== Number.POSITIVE_INFINITY) {

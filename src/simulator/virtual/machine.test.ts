@@ -1,11 +1,11 @@
-/** The parts of a simulated machine together: a log that is appended to and sent to another machine. */
+/** Tests the components of a simulated machine together, with a log that is appended to and sent to another machine. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Environment } from "../../environment.ts";
 import type { VirtualMachine } from "./machine.ts";
 import { bytes, MachineFixture } from "./testing/fixture.ts";
 
-/** Appends for ever, and sends what is durable; says what happened when. */
+/** Appends to a log forever and sends each durable batch to the peer. Reports each event to `log`. */
 async function appendAndSend(
   environment: Environment,
   name: string,
@@ -61,14 +61,14 @@ async function history(seed: number): Promise<string[]> {
   return seen;
 }
 
-test("the same seed gives the same history, another one another", async () => {
+test("the same seed produces the same history, and a different seed a different one", async () => {
   const first = await history(1);
   assert.deepEqual(await history(1), first);
   assert.notDeepEqual(await history(2), first);
   assert.ok(first.length > 100);
 });
 
-test("what one part of a machine draws shifts nothing that another draws", async () => {
+test("disk and network activity does not affect the random streams of processes", async () => {
   const drawn = async (busy: boolean): Promise<unknown[]> => {
     const sim = new MachineFixture(5);
     const machine = sim.machine("a");
@@ -87,7 +87,7 @@ test("what one part of a machine draws shifts nothing that another draws", async
   assert.equal(new Set(quiet).size, 4);
 });
 
-test("a machine has one process at a time; killing what is dead and crashing what is down is harmless", async () => {
+test("a machine runs one process at a time; kill and crash are harmless when it is down; its clock survives a restart", async () => {
   const sim = new MachineFixture();
   const machine = sim.machine("a");
   machine.kill();

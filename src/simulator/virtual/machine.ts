@@ -1,15 +1,17 @@
 /**
- * A simulated machine: what stays (disk, clock, place in the network) and the one process that runs on it at a time.
+ * A simulated machine. Its disk, clock and network address survive restarts, and it runs one process at a time.
  *
- * The room `simulator/virtual/` is the world of `environment.ts` made of nothing: clock, chance, disk and network, driven by one
- * queue of events (`timeline.ts`) and by seeds. What a program may rely on holds here as on a real machine, what it may
- * not rely on happens often. The same seeds give the same events in the same order: each part draws from a stream of its
- * own, nothing reads a real clock, nothing depends on an order that is not fixed. The room knows nothing of Quorate.
+ * The module `simulator/virtual/` implements the interfaces of `environment.ts` in memory: clock, randomness, disk and
+ * network, driven by one event queue (`timeline.ts`) and by seeds. Everything that a real machine guarantees also holds
+ * here, and behaviour that is allowed but rare on a real machine is frequent. The same seeds produce the same events in
+ * the same order, because each component has its own random stream, and nothing reads a real clock or depends on an
+ * unspecified order. The module contains no Quorate-specific logic.
  *
- *     timeline.ts   what happens when            process.ts   one life: entered, paused, killed
- *     clock.ts      drift and leaps              disk.ts      disk-call.ts, file.ts, directory.ts, inode.ts (crashes)
- *                                                             direct-descriptor.ts (direct IO)
- *     network.ts    link.ts (ways and faults), host.ts, dial.ts, connection.ts, pipe.ts (one direction of TCP)
+ *     timeline.ts   the event queue
+ *     process.ts    one process incarnation: event delivery, pause, kill
+ *     clock.ts      drift and jumps
+ *     disk.ts       with disk-call.ts, file.ts, directory.ts, inode.ts (crashes), direct-descriptor.ts (direct IO)
+ *     network.ts    with link.ts (delays, faults), host.ts, dial.ts, connection.ts, pipe.ts (one direction of TCP)
  */
 
 import type { Environment, Logger } from "../../environment.ts";
@@ -23,12 +25,15 @@ import { streamFrom, VirtualRandom } from "./random.ts";
 import type { Timeline } from "./timeline.ts";
 
 export interface VirtualMachineOptions {
-  /** For error messages. */
+  /** The name used in error messages. */
   readonly name: string;
-  /** By which others connect to it. */
+  /** The host name that other machines connect to. */
   readonly host: string;
   readonly timeline: Timeline;
-  /** Nobody else's: the machine's parts and lives each take a stream from it. */
+  /**
+   * A generator for this machine's exclusive use. The disk and each process incarnation derive their own streams from
+   * it.
+   */
   readonly random: SeededRandom;
   readonly network: VirtualNetwork;
 }
@@ -54,12 +59,12 @@ export class VirtualMachine {
     network.host(host);
   }
 
-  /** The process that runs on it; null: none. */
+  /** The machine's live process, or null if there is none. */
   get process(): VirtualProcess | null {
     return this.#process?.alive ? this.#process : null;
   }
 
-  /** Milliseconds its clock counts in a true one. `now()` goes on from where it is. */
+  /** Clock milliseconds per timeline millisecond. After a change, `now()` continues from its current reading. */
   get rate(): number {
     return this.#rate.rate;
   }
@@ -68,7 +73,7 @@ export class VirtualMachine {
     this.#rate.rate = rate;
   }
 
-  /** What its wall clock is wrong by, either way. */
+  /** The wall clock's error in milliseconds, positive or negative. */
   get wallShiftMs(): number {
     return this.#rate.wallShiftMs;
   }
@@ -77,12 +82,12 @@ export class VirtualMachine {
     this.#rate.wallShiftMs = ms;
   }
 
-  /** Its clocks leap forward, as those of a virtual machine that was suspended. */
+  /** Moves the machine's clocks forward, like those of a virtual machine that was suspended. */
   jump(ms: number): void {
     this.#rate.jump(ms);
   }
 
-  /** Starts a process: a clock from 0, chance of its own, the disk as it was left, no connections. */
+  /** Starts a process with a clock at 0, its own random stream, the existing disk contents and no connections. */
   boot(logger: Logger): { environment: Environment; process: VirtualProcess } {
     assert(this.process === null, `a process is already running on ${this.name}: kill it before starting another`);
     const process = new VirtualProcess(this.#timeline);
@@ -97,14 +102,17 @@ export class VirtualMachine {
     return { environment, process };
   }
 
-  /** kill -9: the process is gone, what it wrote is not, and its connections are reset. Without a process nothing. */
+  /**
+   * Kills the process as `kill -9` does: its writes are kept and its connections are reset. Does nothing if there is no
+   * process.
+   */
   kill(): void {
     this.process?.kill();
   }
 
   /**
-   * Power loss: what was not synced is lost or torn. The other ends of its connections are told only with `reset`, as
-   * when something on their side of the way noticed.
+   * Simulates a power failure: unsynced data may be lost or torn. Peers are not notified unless `reset` is set, which
+   * models a network device that notices the failure and resets the connections.
    */
   crash({ reset = false }: { readonly reset?: boolean } = {}): void {
     if (reset) this.kill();

@@ -1,4 +1,6 @@
-/** What a program learns when ways are blocked, slow or reset, and when the process or the machine at the other end ends. */
+/**
+ * Tests what a program observes when links are blocked, slow or reset, and when the peer's process or machine fails.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -6,7 +8,7 @@ import type { Connection } from "../../environment.ts";
 import { type ConnectionPair, connectPair } from "./testing/connection-pair.ts";
 import { bytes, MachineFixture, text } from "./testing/fixture.ts";
 
-/** A pair that says what each end is told. */
+/** Creates a connection pair that records the data and close events of both ends in `seen`. */
 async function recordedPair(seed = 1): Promise<ConnectionPair & { seen: string[] }> {
   const pair = await connectPair(new MachineFixture(seed));
   const seen: string[] = [];
@@ -19,7 +21,7 @@ async function recordedPair(seed = 1): Promise<ConnectionPair & { seen: string[]
   return { ...pair, seen };
 }
 
-test("whatever happens to a connection, what arrives is the beginning of what was sent", async () => {
+test("under any sequence of faults, the received bytes are a prefix of the sent bytes", async () => {
   const events = [
     "block",
     "unblock",
@@ -83,7 +85,7 @@ test("whatever happens to a connection, what arrives is the beginning of what wa
   );
 });
 
-test("a blocked way holds bytes up; they arrive when it opens, and the other way is not concerned", async () => {
+test("a blocked link holds data until it is unblocked, and the reverse direction is unaffected", async () => {
   const { sim, near, far, seen } = await recordedPair();
   sim.network.block("a", "b");
   near.write([bytes("held")]);
@@ -102,7 +104,7 @@ test("a blocked way holds bytes up; they arrive when it opens, and the other way
   );
 });
 
-test("bytes on their way when it is blocked are held up too", async () => {
+test("blocking a link also holds data that is already in flight", async () => {
   const { sim, near, seen } = await recordedPair();
   near.write([bytes("in flight")]);
   sim.network.block("a", "b");
@@ -113,7 +115,7 @@ test("bytes on their way when it is blocked are held up too", async () => {
   assert.deepEqual(seen, ["far in flight"]);
 });
 
-test("a way blocked twice is open when both were taken back, or healed once", async () => {
+test("a link that was blocked twice reopens after two unblocks or one heal", async () => {
   const { network } = new MachineFixture();
   const link = network.link("a", "b");
   network.block("a", "b");
@@ -131,7 +133,7 @@ test("a way blocked twice is open when both were taken back, or healed once", as
   assert.deepEqual([blocked, minDelayMs, maxDelayMs, bytesPerMs, resetRate], [false, 0.05, 0.5, Infinity, 0]);
 });
 
-test("a sender gives up when its bytes get no answer for too long; the other end is not told", async () => {
+test("a sender times out when its data stays unacknowledged, and the peer is not notified", async () => {
   const { sim, near, far, seen } = await recordedPair();
   sim.network.block("a", "b");
   near.write([bytes("lost")]);
@@ -147,7 +149,7 @@ test("a sender gives up when its bytes get no answer for too long; the other end
   assert.deepEqual(seen, ["near ETIMEDOUT", "far ECONNRESET"]);
 });
 
-test("a sender whose acknowledgements are lost gives up, too; its bytes have arrived", async () => {
+test("a sender also times out when only the acknowledgements are lost, although its data arrived", async () => {
   const { sim, near, seen } = await recordedPair();
   sim.network.block("b", "a");
   near.write([bytes("arrives")]);
@@ -155,7 +157,7 @@ test("a sender whose acknowledgements are lost gives up, too; its bytes have arr
   assert.deepEqual(seen, ["far arrives", "near ETIMEDOUT"]);
 });
 
-test("without acknowledgements a sender stops when the system's buffer is full", async () => {
+test("without acknowledgements, a sender stalls once the kernel buffer is full", async () => {
   const { sim, near, far } = await connectPair(new MachineFixture());
   let received = 0;
   far.onData((chunk) => {
@@ -170,7 +172,7 @@ test("without acknowledgements a sender stops when the system's buffer is full",
   assert.equal(received, 100_000);
 });
 
-test("a way that opens and closes again without letting much through is not given up", async () => {
+test("a connection does not time out on a link that repeatedly opens for a short time", async () => {
   const { sim, near, seen } = await recordedPair();
   for (let round = 0; round < 10; round++) {
     sim.network.block("a", "b");
@@ -182,7 +184,7 @@ test("a way that opens and closes again without letting much through is not give
   assert.equal(seen.map((line) => line.slice(4)).join(""), "0123456789");
 });
 
-test("an idle connection survives any partition", async () => {
+test("an idle connection survives a long partition", async () => {
   const { sim, near, seen } = await recordedPair();
   sim.network.block("a", "b");
   sim.network.block("b", "a");
@@ -193,7 +195,7 @@ test("an idle connection survives any partition", async () => {
   assert.deepEqual(seen, ["far still there"]);
 });
 
-test("a clogged line lets so many bytes through in a millisecond, of all connections together, a few at a time", async () => {
+test("a bandwidth limit is shared by all connections on a link, and data arrives in segments", async () => {
   const { sim, near, far, a, b, listener } = await connectPair(new MachineFixture());
   const other = await sim.until(a.network.connect(listener.address, 1000));
   Object.assign(sim.network.link("a", "b"), { bytesPerMs: 10, minDelayMs: 1, maxDelayMs: 1 });
@@ -216,7 +218,7 @@ test("a clogged line lets so many bytes through in a millisecond, of all connect
   assert.equal(b.process.alive, true);
 });
 
-test("what waits on a clogged line arrives in its order, and soon, when the line is clear", async () => {
+test("when a bandwidth limit is lifted, the backlog arrives promptly and in order", async () => {
   const { sim, near, far } = await connectPair(new MachineFixture());
   const links = [sim.network.link("a", "b"), sim.network.link("b", "a")];
   for (const link of links) link.bytesPerMs = 0.01;
@@ -242,7 +244,7 @@ test("what waits on a clogged line arrives in its order, and soon, when the line
   assert.ok(responseBytes > 0);
 });
 
-test("connecting: a blocked way or a machine without power times out; one that opens in time is used", async () => {
+test("connect times out on a blocked link or a powered-off host, and succeeds if the link reopens in time", async () => {
   const { sim, a, machines, listener } = await connectPair(new MachineFixture());
   const connect = (timeoutMs: number): Promise<Connection> => a.network.connect(listener.address, timeoutMs);
   for (const [from, to] of [
@@ -264,7 +266,7 @@ test("connecting: a blocked way or a machine without power times out; one that o
   await assert.rejects(sim.until(connect(700)), { code: "ECONNREFUSED" });
 });
 
-test("a write may reset its connection, and all of two hosts may be reset from outside: both ends learn", async () => {
+test("a reset, caused by a write or injected between two hosts, is reported to both ends", async () => {
   const { sim, near, far, seen } = await recordedPair();
   sim.network.link("b", "a").resetRate = 1;
   near.write([bytes("fine")]);
@@ -279,7 +281,7 @@ test("a write may reset its connection, and all of two hosts may be reset from o
   assert.deepEqual(next.seen.toSorted(), ["far ECONNRESET", "near ECONNRESET"]);
 });
 
-test("a killed process's connections are reset behind what it sent; nothing is heard of what it had queued", async () => {
+test("the peer of a killed process receives the data that the kernel had accepted, and then a reset", async () => {
   const { sim, near, machines, b, seen } = await recordedPair();
   const accepted: Connection[] = [];
   near.write([bytes("sent")]);
@@ -299,7 +301,7 @@ test("a killed process's connections are reset behind what it sent; nothing is h
   assert.equal(accepted.length, 1);
 });
 
-test("behind a blocked way a killed process's peer hears nothing until it sends something itself", async () => {
+test("if the link is blocked, the peer of a killed process gets a reset only after it sends data and the link reopens", async () => {
   const { sim, far, machines, seen } = await recordedPair();
   sim.network.block("a", "b");
   machines.a.kill();
@@ -312,7 +314,7 @@ test("behind a blocked way a killed process's peer hears nothing until it sends 
   assert.deepEqual(seen, ["far ECONNRESET"]);
 });
 
-test("a machine that lost power answers nothing; started again it resets what it does not know", async () => {
+test("a machine without power does not respond, and after a reboot it resets its old connections", async () => {
   const { sim, far, machines, seen } = await recordedPair();
   machines.a.crash();
   await sim.timeline.run(60_000);
@@ -336,7 +338,7 @@ test("a machine that lost power answers nothing; started again it resets what it
   assert.deepEqual(notified.seen, ["far ECONNRESET"]);
 });
 
-test("what a machine's system still held when it lost power never arrives", async () => {
+test("data in the kernel buffer at a power failure never arrives", async () => {
   const { sim, near, machines, seen } = await recordedPair();
   sim.network.block("a", "b");
   near.write([bytes("held")]);
@@ -349,7 +351,7 @@ test("what a machine's system still held when it lost power never arrives", asyn
   assert.deepEqual(seen, ["near closed"]);
 });
 
-test("a paused process's system goes on: connections come up, bytes pile up to what the buffer takes", async () => {
+test("while a process is paused, its kernel still accepts connections and buffers data up to the limit", async () => {
   const { sim, near, far, a, b, listener } = await connectPair(new MachineFixture());
   let received = 0;
   far.onData((chunk) => {
@@ -373,7 +375,7 @@ test("a paused process's system goes on: connections come up, bytes pile up to w
   assert.equal(received, 300_000);
 });
 
-test("a connection that was asked for by a dead process is never made", async () => {
+test("a connection attempt is abandoned when its process dies", async () => {
   const sim = new MachineFixture();
   const machine = sim.machine("a");
   const a = sim.boot(machine);
@@ -390,7 +392,7 @@ test("a connection that was asked for by a dead process is never made", async ()
   assert.deepEqual([accepted, settled], [0, 0]);
 });
 
-test("a forgotten connection passes nothing on, and neither end is told; another one works", async () => {
+test("a blackholed connection silently drops all traffic, and a new connection still succeeds", async () => {
   const { sim, near, far, seen, a, listener } = await recordedPair();
   sim.network.blackhole("b", "a");
   near.write([bytes("lost")]);

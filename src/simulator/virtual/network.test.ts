@@ -1,4 +1,4 @@
-/** What programs may rely on. What faults of the network and of machines do is in network-faults.test.ts. */
+/** Tests the simulated network's guarantees. Network and machine faults are tested in network-faults.test.ts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -6,7 +6,7 @@ import type { Connection } from "../../environment.ts";
 import { connectPair } from "./testing/connection-pair.ts";
 import { bytes, MachineFixture, text } from "./testing/fixture.ts";
 
-test("bytes arrive in order and unchanged, however they are cut, joined, delayed and held up", async () => {
+test("bytes arrive in order and unchanged, however they are split, merged, delayed or blocked", async () => {
   const script = fc.record({
     seed: fc.integer(),
     chunking: fc.boolean(),
@@ -53,7 +53,7 @@ test("bytes arrive in order and unchanged, however they are cut, joined, delayed
   );
 });
 
-test("without faults bytes take the time of the way, and what is written together arrives together", async () => {
+test("without faults, data arrives after the link's delay, and the pieces of one write arrive together", async () => {
   const { sim, near, far } = await connectPair(new MachineFixture());
   sim.network.link("a", "b").minDelayMs = 3;
   sim.network.link("a", "b").maxDelayMs = 3;
@@ -67,7 +67,7 @@ test("without faults bytes take the time of the way, and what is written togethe
   assert.deepEqual(seen, ["one two 3", "three 4"]);
 });
 
-test("with chunking the pieces differ from what was written, and differ by seed", async () => {
+test("with chunking, the received chunks differ from the writes and vary by seed", async () => {
   const shapes = new Set<string>();
   for (let seed = 0; seed < 10; seed++) {
     const { sim, near, far } = await connectPair(new MachineFixture(seed, { chunking: true }));
@@ -89,7 +89,7 @@ test("with chunking the pieces differ from what was written, and differ by seed"
   assert.equal(shapes.size, 10);
 });
 
-test("a paused receiver makes the sender's queue grow; resume lets it run empty", async () => {
+test("pausing the receiver makes the sender's queue grow, and resuming it drains the queue", async () => {
   const { sim, near, far } = await connectPair(new MachineFixture());
   let received = 0;
   let drains = 0;
@@ -111,7 +111,7 @@ test("a paused receiver makes the sender's queue grow; resume lets it run empty"
   assert.equal(drains, 1);
 });
 
-test("data that comes before its handler waits for it, and a handler may pause between two chunks", async () => {
+test("data is buffered until a handler is set, and a handler can pause between chunks", async () => {
   const { sim, near, far } = await connectPair(new MachineFixture());
   near.write([new Uint8Array(50_000).fill(1)]);
   await sim.timeline.run(10);
@@ -138,7 +138,7 @@ function recordCloses(connection: Connection): string[] {
   return seen;
 }
 
-test("close is told once on both ends, behind the data, with the reason where there is one, also to a late handler", async () => {
+test("each end reports close once, after the data and with any reason, even to a handler that is set later", async () => {
   const { sim, near, far } = await connectPair(new MachineFixture());
   const seen: string[] = [];
   far.onData((chunk) => seen.push(text(chunk)));
@@ -161,7 +161,7 @@ test("close is told once on both ends, behind the data, with the reason where th
   assert.equal(seen.length, 2);
 });
 
-test("a paused end learns of the close when it has read what came before", async () => {
+test("a paused end reports the close only after it has read the preceding data", async () => {
   const { sim, near, far } = await connectPair(new MachineFixture());
   const seen: string[] = [];
   far.onData((chunk) => seen.push(text(chunk)));
@@ -213,7 +213,7 @@ test("addresses: free ports, ports in use, refused connections, unknown hosts, l
   assert.throws(() => sim.machine("localhost"), /not a valid host name/);
 });
 
-test("a listener that closes ends the connections it accepted, and frees its port", async () => {
+test("closing a listener closes its accepted connections and frees its port", async () => {
   const { sim, near, listener, b } = await connectPair(new MachineFixture());
   const seen = recordCloses(near);
   await listener.close();
@@ -223,7 +223,7 @@ test("a listener that closes ends the connections it accepted, and frees its por
   await b.network.listen(listener.address, () => undefined);
 });
 
-test("connections overtake each other, and each has a name of its own", async () => {
+test("data on different connections can be reordered, and each connection has a distinct remote address", async () => {
   const orders = new Set<string>();
   const names = new Set<string>();
   for (let seed = 0; seed < 20; seed++) {
@@ -245,7 +245,7 @@ test("connections overtake each other, and each has a name of its own", async ()
   assert.ok(names.size >= 3);
 });
 
-test("each way draws from a stream of its own", async () => {
+test("each link has its own random stream", async () => {
   const arrival = async (others: boolean): Promise<number> => {
     const sim = new MachineFixture(7);
     const pair = await connectPair(sim);

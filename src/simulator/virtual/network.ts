@@ -1,6 +1,6 @@
 /**
- * A network between simulated machines: TCP as far as a program can tell, over ways whose delay, width and faults are set
- * from outside. Order within a connection is kept, whatever happens; connections overtake each other.
+ * A network between simulated machines. To a program it behaves like TCP, over links with configurable delay, bandwidth
+ * and faults. Data on one connection always stays in order, but there is no order between connections.
  */
 
 import type { Address, Connection, Listener, Network } from "../../environment.ts";
@@ -14,15 +14,15 @@ import type { VirtualProcess } from "./process.ts";
 import { seedOfName } from "./random.ts";
 import type { Timeline } from "./timeline.ts";
 
-/** Copies of what is written are cut from slabs of this size: memory of its own for each costs more than the copying. */
+/** Written data is copied into slabs of this size, because a separate allocation per write costs more than the copy. */
 const SLAB_BYTES = 64 * 1024;
 
 export interface VirtualNetworkOptions {
   readonly timeline: Timeline;
   readonly random: SeededRandom;
-  /** Whether bytes arrive in other pieces than they were written in. Default: false. */
+  /** If true, data may be split into different chunks than it was written in. Default: false. */
   readonly chunking?: boolean;
-  /** Of every way that nothing else was set for; defaults: 0.05 and 0.5. */
+  /** The default delay range of a link, in milliseconds. Defaults: 0.05 and 0.5. */
   readonly minDelayMs?: number;
   readonly maxDelayMs?: number;
 }
@@ -49,7 +49,7 @@ export class VirtualNetwork implements PipeSystem {
     this.#defaults = { minDelayMs: options.minDelayMs ?? 0.05, maxDelayMs: options.maxDelayMs ?? 0.5 };
   }
 
-  /** The host of this name; a new one has no power yet. */
+  /** Returns the host with this name, creating it if necessary. A new host is powered off. */
   host(name: string): VirtualHost {
     let host = this.#hosts.get(name);
     if (host === undefined) {
@@ -63,12 +63,12 @@ export class VirtualNetwork implements PipeSystem {
     return host;
   }
 
-  /** The way from one host to another. From a host to itself it takes no time unless that is set. */
+  /** Returns the one-way link between two hosts. A link from a host to itself has no delay by default. */
   link(from: string, to: string): Link {
     const name = `${from} > ${to}`;
     let link = this.#links.get(name);
     if (link === undefined) {
-      // A seed by name: a way draws the same whether others were used before or not.
+      // The seed is derived from the name, so a link's random stream does not depend on which links were used before.
       const random = new SeededRandom(seedOfName(this.#seed, name));
       const defaults = from === to ? { minDelayMs: 0, maxDelayMs: 0 } : this.#defaults;
       link = new Link(this.timeline, random, defaults, () => this.#retry());
@@ -77,7 +77,7 @@ export class VirtualNetwork implements PipeSystem {
     return link;
   }
 
-  /** Blocks one way, once more: each needs an `unblock`, or one `heal`. */
+  /** Blocks the link in one direction. Blocks nest: each needs an `unblock`, and one `heal` removes them all. */
   block(from: string, to: string): void {
     this.link(from, to).block();
   }
@@ -86,25 +86,27 @@ export class VirtualNetwork implements PipeSystem {
     this.link(from, to).unblock();
   }
 
-  /** Puts both ways between two hosts as they were in the beginning. */
+  /** Restores the default settings of the links between two hosts, in both directions. */
   heal(hostA: string, hostB: string): void {
     this.link(hostA, hostB).heal();
     this.link(hostB, hostA).heal();
   }
 
-  /** Breaks all connections between two hosts. */
+  /** Resets all connections between two hosts. */
   reset(hostA: string, hostB: string): void {
     const { connections } = this.host(hostA);
     for (const connection of connections) if (connection.peerHost.name === hostB) connection.reset();
   }
 
-  /** All connections between two hosts pass nothing on any more, and nobody is told; new ones do. */
+  /** Makes all existing connections between two hosts drop their traffic silently. New connections are unaffected. */
   blackhole(hostA: string, hostB: string): void {
     const { connections } = this.host(hostA);
     for (const connection of connections) if (connection.peerHost.name === hostB) connection.blackhole();
   }
 
-  /** The network as one process on a host sees it, which has power from now on. A host may have several processes. */
+  /**
+   * Powers the host on and returns the `Network` interface for one of its processes. A host may have several processes.
+   */
   attach(name: string, process: VirtualProcess): Network {
     const host = this.host(name);
     host.up = true;
@@ -116,7 +118,7 @@ export class VirtualNetwork implements PipeSystem {
     };
   }
 
-  /** A host loses power: those at the other ends of its connections are not told. */
+  /** Simulates a power failure of a host. The peers of its connections are not notified. */
   powerOff(name: string): void {
     const host = this.host(name);
     host.powerOff();
@@ -157,9 +159,9 @@ export class VirtualNetwork implements PipeSystem {
     return new Dial({ system: this, from, to, forward, reverse, process, address, timeoutMs }).promise;
   }
 
-  /** Some way is open again, or a host is up. */
+  /** Retries the stalled pipes. Called when a link is unblocked or a host is powered on. */
   #retry(): void {
-    // As they are now: one that is still held up comes back to the end of the set.
+    // Iterate over a copy, because a pipe that is still stalled may be added to the set again.
     const pipes = Array.from(this.stalledPipes);
     for (const pipe of pipes) pipe.retry();
   }

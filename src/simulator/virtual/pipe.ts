@@ -1,52 +1,56 @@
 /**
- * One direction of a connection, as TCP carries it: what is written arrives in order, or not at all once it broke.
+ * One direction of a simulated TCP connection. Written data arrives in order, and after a permanent loss nothing more
+ * arrives.
  *
- *     write ─▶ queue ─▶ the system's buffer, the way, the receiver's buffer ─▶ read
- *              (the process's)  at most `bufferBytes` that were not read and acknowledged
+ *     write ─▶ queue ─────────▶ sender's kernel buffer ─▶ link ─▶ receiver's buffer ─▶ read
+ *              (in the process) (together at most `bufferBytes` that are not yet read and acknowledged)
  */
 import type { Scheduled } from "../../environment.ts";
 import { InTransit, type Link } from "./link.ts";
 import type { VirtualProcess } from "./process.ts";
 import type { Action, Timeline } from "./timeline.ts";
 
-/** `open`: the other end exists from then on. `end`: orderly; `reset`: not, and not sent again when it is lost. */
+/**
+ * `open` completes the handshake at the accepting end. `end` is an orderly close (FIN). `reset` aborts the connection
+ * (RST), and is not retransmitted if it is lost.
+ */
 type PacketType = "open" | "data" | "end" | "reset";
 
-/** What both ends have of the systems they run on. */
+/** The network settings and state that all pipes share. */
 export interface PipeSystem {
   readonly timeline: Timeline;
-  /** Whether bytes arrive in other pieces than they were written in. */
+  /** If true, data may be split into different chunks than it was written in. */
   readonly chunking: boolean;
-  /** Chance that what is left of a chunk is cut once more. */
+  /** With `chunking`, the probability that the remainder of a chunk is split again. */
   readonly splitRate: number;
-  /** Bytes that a connection may have under way in one direction. */
+  /** The maximum number of unacknowledged bytes in one direction of a connection. */
   readonly bufferBytes: number;
-  /** A connection breaks when bytes got no answer for so long. */
+  /** A connection fails with ETIMEDOUT when its data stays unacknowledged for this long. */
   readonly tcpTimeoutMs: number;
-  /** The longest time from the opening of a way until bytes that were held up are sent again. */
+  /** The maximum delay between the reopening of a link and the retransmission of held data. */
   readonly retransmitMs: number;
-  /** Pipes that wait for a way to open. */
+  /** The pipes that are waiting for a link to reopen or a host to come up. */
   readonly stalledPipes: Set<Pipe>;
-  /** A copy of the pieces in one. */
+  /** Returns a copy of the pieces, concatenated. */
   join(pieces: readonly Uint8Array[]): Uint8Array;
 }
 
-/** A connection's end, as a pipe sees it. */
+/** A pipe's view of a connection end. */
 export interface PipeEnd {
   readonly host: { readonly up: boolean };
   readonly process: VirtualProcess;
   readonly closed: boolean;
-  /** Of the receiving end. */
+  /** This method and the next two are called on the receiving end. */
   handleOpen(): void;
   handleData(chunk: Uint8Array): void;
   handleEnd(): void;
-  /** Of the sending end. */
+  /** Called on the sending end when its queue has drained. */
   handleDrain(): void;
-  /** Of either. */
+  /** Called on either end when the connection fails. */
   fail(code: "ECONNRESET" | "ETIMEDOUT"): void;
 }
 
-/** What a clogged line carries at a time: there bytes trickle in, as they do where packets have a size. */
+/** The maximum packet size on a link with limited bandwidth, so that data arrives gradually, as with TCP segments. */
 const SEGMENT_BYTES = 1460;
 const NO_BYTES = new Uint8Array(0);
 
@@ -55,27 +59,27 @@ export class Pipe implements Action {
   readonly #system: PipeSystem;
   readonly #from: PipeEnd;
   readonly #to: PipeEnd;
-  /** The way back, for what says that bytes were read. */
+  /** The reverse link, which carries acknowledgements and resets. */
   readonly #reverse: Link;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
-  /** Taken by the system and not yet acknowledged. */
+  /** The number of bytes that the kernel has accepted and the peer has not yet acknowledged. */
   #unacknowledged = 0;
-  /** The packet that arrives last, while it may still take more, and when. */
+  /** The last packet in flight, into which later data may still be merged. It arrives at `#lastArrival`. */
   #tail: Packet | null = null;
   #lastArrival = 0;
-  /** What could not arrive, in order; sent again when the way is open. */
+  /** The packets that could not be delivered, in order. They are retransmitted when the link reopens. */
   #held: Packet[] = [];
-  /** Acknowledgements that could not arrive, and those on their way. */
+  /** Byte counts of the acknowledgements that the reverse link has blocked, and of those in flight. */
   #heldAcks = 0;
   #acksInFlight = 0;
-  /** The other end is gone and could not say so. */
+  /** True if the receiving end is closed and its reset is waiting for the reverse link to reopen. */
   #isResetHeld = false;
-  /** The sender's system knows nothing of it any more, so that nothing is sent again. */
+  /** True once the sender's kernel has discarded the connection, so nothing is retransmitted. */
   #isDropped = false;
-  /** Something got lost for good: what comes behind it must not arrive. */
+  /** True once a packet has been lost permanently. Later packets must not be delivered. */
   #hasGap = false;
-  /** `#held` is being sent again. */
+  /** True while a retransmission of `#held` is scheduled. */
   #isRetransmitting = false;
   #heldSince = 0;
   #timeout: Scheduled | null = null;
@@ -88,12 +92,12 @@ export class Pipe implements Action {
     this.#reverse = reverse;
   }
 
-  /** Bytes that the system has not taken. */
+  /** The number of written bytes that the kernel has not accepted yet. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
 
-  /** Whether it is a host's to send on it. */
+  /** Returns true if `host` is the pipe's sender. */
   isFrom(host: PipeEnd["host"]): boolean {
     return this.#from.host === host;
   }
@@ -112,7 +116,10 @@ export class Pipe implements Action {
     return this.#queuedBytes;
   }
 
-  /** Behind all that is under way. A reset that can't leave now is lost, and all that waits with it. */
+  /**
+   * Discards the queue and sends the close after the data in flight. A reset that cannot be sent now is lost, along
+   * with all held packets.
+   */
   close(type: "end" | "reset"): void {
     this.#queue = [];
     this.#queuedBytes = 0;
@@ -120,7 +127,7 @@ export class Pipe implements Action {
     else this.#send(type, NO_BYTES);
   }
 
-  /** The sender's system forgets it. What is on its way arrives, but nothing behind what was held up. */
+  /** Discards the sender's state. Packets in flight still arrive, unless an earlier packet was held or lost. */
   drop(): void {
     this.#queue = [];
     this.#queuedBytes = 0;
@@ -132,12 +139,12 @@ export class Pipe implements Action {
     this.#cancelTimeout();
   }
 
-  /** The first packet: the other end is told of the connection. */
+  /** Sends the first packet, which announces the connection to the accepting end. */
   open(): void {
     this.#send("open", NO_BYTES);
   }
 
-  /** So many bytes were read by the other end. */
+  /** Acknowledges bytes that the receiving end has read. */
   acknowledge(bytes: number): void {
     if (this.#reverse.blocked) {
       this.#heldAcks += bytes;
@@ -152,7 +159,9 @@ export class Pipe implements Action {
     }
   }
 
-  /** Bytes came to an end that is gone: its system answers with a reset, if that gets through. */
+  /**
+   * Responds with a reset to a packet that reached a closed end. The reset is held while the reverse link is blocked.
+   */
   respondWithReset(): void {
     if (this.#from.closed) return;
     if (this.#reverse.blocked) {
@@ -163,7 +172,10 @@ export class Pipe implements Action {
     }
   }
 
-  /** A packet is through, in the order of sending, unless it got lost on the way: then it and all behind it wait. */
+  /**
+   * Handles a packet at its arrival time, in sending order. If the packet was lost, it and all later packets wait for
+   * retransmission.
+   */
   arrive(packet: Packet): void {
     if (this.#tail === packet) this.#tail = null;
     const isDeliverable = !packet.isLost && !this.#isObstructed && this.#held.length === 0;
@@ -181,12 +193,12 @@ export class Pipe implements Action {
     if (!this.#isObstructed) this.#scheduleRetransmit();
   }
 
-  /** The line is clogged no more: all that is under way arrives by then. */
+  /** Records that all packets in flight arrive by `latest`, because the bandwidth limit was lifted. */
   setLastArrival(latest: number): void {
     this.#lastArrival = latest;
   }
 
-  /** A way may be open again. */
+  /** Resends held acknowledgements, resets and packets if their link has reopened. */
   retry(): void {
     if (this.#heldAcks > 0 && !this.#reverse.blocked) {
       const acks = this.#heldAcks;
@@ -201,7 +213,7 @@ export class Pipe implements Action {
     if (!this.#isStalled) this.#cancelTimeout();
   }
 
-  /** The timeline's: what was held up arrives, one packet each time. */
+  /** Called by the timeline to deliver held packets, one per event. */
   fire(): void {
     this.#isRetransmitting = false;
     if (this.#isObstructed) return;
@@ -234,7 +246,7 @@ export class Pipe implements Action {
     return this.link.blocked || !this.#to.host.up;
   }
 
-  /** Hands over to the system what fits. */
+  /** Moves as many queued bytes into the kernel buffer as fit. */
   #fillKernelBuffer(): void {
     const system = this.#system;
     for (;;) {
@@ -245,7 +257,7 @@ export class Pipe implements Action {
     }
   }
 
-  /** The first pieces of the queue, cut so that they are so many bytes. */
+  /** Removes and returns the first `bytes` bytes of the queue, splitting a piece if necessary. */
   #dequeue(bytes: number): Uint8Array[] {
     const taken: Uint8Array[] = [];
     let count = 0;
@@ -273,7 +285,7 @@ export class Pipe implements Action {
     this.#send("data", rest);
   }
 
-  /** How many of so many bytes travel together. */
+  /** Chooses how many of the remaining `bytes` go into the next packet. */
   #nextPacketSize(bytes: number): number {
     const { chunking, splitRate } = this.#system;
     const { random, bytesPerMs } = this.link;
@@ -286,7 +298,7 @@ export class Pipe implements Action {
     const tail = this.#tail;
     const isLost = this.#isObstructed;
     if (arrival <= this.#lastArrival && type === "data" && tail?.type === "data" && tail.isLost === isLost) {
-      // It would overtake, so it has to wait for what is before it; the other end then reads both at once.
+      // This data would overtake the previous packet, so it is merged into that packet and read together with it.
       if (tail.merged === null) tail.merged = [bytes];
       else tail.merged.push(bytes);
       return;
@@ -304,7 +316,9 @@ export class Pipe implements Action {
     if (this.#queuedBytes === 0) this.#from.handleDrain();
   }
 
-  /** Sends again, some time after the way has opened: TCP tries less often the longer it gets no answer. */
+  /**
+   * Schedules a retransmission after a random delay. The delay's upper bound grows with the outage, like TCP's backoff.
+   */
   #scheduleRetransmit(): void {
     if (this.#isRetransmitting) return;
     this.#isRetransmitting = true;
@@ -313,7 +327,7 @@ export class Pipe implements Action {
     this.link.send(this, wait);
   }
 
-  /** Something gets no answer: patience begins to run out. */
+  /** Marks the pipe as stalled and starts the TCP timeout, unless it is already running. */
   #startTimeout(): void {
     if (this.#timeout !== null) return;
     const { timeline, tcpTimeoutMs, stalledPipes } = this.#system;
@@ -340,9 +354,9 @@ export class Pipe implements Action {
 class Packet extends InTransit {
   readonly type: PacketType;
   readonly bytes: Uint8Array;
-  /** The way was blocked when it left. */
+  /** True if the link was blocked or the receiving host was down when the packet was sent. */
   readonly isLost: boolean;
-  /** What caught up with it on the way. */
+  /** Later data that was merged into this packet, or null if there is none. */
   merged: Uint8Array[] | null = null;
   readonly #pipe: Pipe;
 

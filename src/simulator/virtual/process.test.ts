@@ -10,7 +10,7 @@ function processOn(timeline: Timeline): { process: VirtualProcess; seen: string[
   return { process, seen, enter: (label) => process.enter(() => seen.push(label)) };
 }
 
-test("a paused process hears later what came, in order, and what comes meanwhile behind it", async () => {
+test("a resumed process receives its queued events in order, before any new ones", async () => {
   const timeline = new Timeline(settle);
   const { process, seen, enter } = processOn(timeline);
   enter("0");
@@ -29,7 +29,7 @@ test("a paused process hears later what came, in order, and what comes meanwhile
   assert.equal(seen.at(-1), "5");
 });
 
-test("promises settle between the things a resumed process hears", async () => {
+test("promises settle between the queued events of a resumed process", async () => {
   const timeline = new Timeline(settle);
   const { process, seen, enter } = processOn(timeline);
   process.pause();
@@ -40,7 +40,7 @@ test("promises settle between the things a resumed process hears", async () => {
   assert.deepEqual(seen, ["then", "next"]);
 });
 
-test("a process that is paused again while it catches up waits again", async () => {
+test("a process that is paused again while catching up keeps its remaining events queued", async () => {
   const timeline = new Timeline(settle);
   const { process, seen, enter } = processOn(timeline);
   process.pause();
@@ -55,7 +55,7 @@ test("a process that is paused again while it catches up waits again", async () 
   assert.deepEqual(seen, ["late"]);
 });
 
-test("a dead process hears nothing, neither what comes nor what waited", async () => {
+test("a dead process receives neither queued nor new events", async () => {
   const timeline = new Timeline(settle);
   const { process, seen, enter } = processOn(timeline);
   let deaths = 0;

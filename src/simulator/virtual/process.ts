@@ -1,18 +1,21 @@
 import type { Action, Timeline } from "./timeline.ts";
 
 /**
- * One life of a process on a simulated machine. Everything that enters its code goes through `enter`: a dead process
- * hears nothing more, a paused one (SIGSTOP, a long garbage collection) hears all of it later, in order.
+ * One incarnation of a process on a simulated machine. Every event reaches its code through `enter`. A dead process
+ * receives no more events, and a paused one (SIGSTOP, a long garbage collection) receives them later, in order.
  */
 export class VirtualProcess implements Action {
   readonly #timeline: Timeline;
   #state: "running" | "paused" | "dead" = "running";
-  /** What came while it was paused, and behind that what came before all of it was heard. */
+  /**
+   * Events that arrived while the process was paused or blocked, followed by those that arrived while it was catching
+   * up.
+   */
   #waiting: (() => void)[] = [];
-  /** An event that goes on with `#waiting` is scheduled. */
+  /** True while a timeline event is scheduled to run the next entry of `#waiting`. */
   #resuming = false;
   #deathHandlers: (() => void)[] = [];
-  /** The number of unfinished system calls that block its thread. */
+  /** The number of unfinished system calls that block the process's thread. */
   #blockingCalls = 0;
 
   constructor(timeline: Timeline) {
@@ -27,12 +30,12 @@ export class VirtualProcess implements Action {
     return this.#state === "paused";
   }
 
-  /** Whether `enter` runs at once. */
+  /** True if `enter` would run its callback immediately. */
   get isRunnable(): boolean {
     return this.#state === "running" && this.#blockingCalls === 0 && this.#waiting.length === 0;
   }
 
-  /** Dead: dropped. Paused: kept for later. Else run now. */
+  /** Runs the callback now if the process is runnable, drops it if the process is dead, and otherwise queues it. */
   enter(run: () => void): void {
     if (this.isRunnable) run();
     else if (this.#state !== "dead") this.#waiting.push(run);
@@ -42,14 +45,14 @@ export class VirtualProcess implements Action {
     if (this.#state === "running") this.#state = "paused";
   }
 
-  /** What came meanwhile is heard from now on, one event each. */
+  /** Resumes a paused process. Each queued callback runs in a separate timeline event. */
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";
     this.#scheduleNext();
   }
 
-  /** Its thread waits in a system call. Events are queued until `unblock`. */
+  /** Blocks the process's thread in a system call. Events are queued until `unblock`. */
   block(): void {
     this.#blockingCalls++;
   }
@@ -62,7 +65,7 @@ export class VirtualProcess implements Action {
     this.#scheduleNext();
   }
 
-  /** Ends it at once, as kill -9 does. */
+  /** Terminates the process immediately, as `kill -9` does. */
   kill(): void {
     if (this.#state === "dead") return;
     this.#state = "dead";
@@ -72,12 +75,12 @@ export class VirtualProcess implements Action {
     for (const handle of handlers) handle();
   }
 
-  /** Called once when it ends: what the system does with what it held. */
+  /** Registers a handler that is called once when the process dies, to release its resources as the kernel would. */
   onDeath(handle: () => void): void {
     this.#deathHandlers.push(handle);
   }
 
-  /** The timeline's: hears the next thing that waited. */
+  /** Called by the timeline to run the next queued callback. */
   fire(): void {
     this.#resuming = false;
     if (this.#state !== "running" || this.#blockingCalls > 0) return;

@@ -1,7 +1,7 @@
 import type { Random } from "../../environment.ts";
 import { SeededRandom } from "../../server/consensus/random.ts";
 
-/** The port of chance over one stream of draws. */
+/** Implements the `Random` interface on a seeded stream. */
 export class VirtualRandom implements Random {
   readonly #stream: SeededRandom;
 
@@ -18,12 +18,12 @@ export class VirtualRandom implements Random {
   }
 }
 
-/** A stream of its own, one draw away: what is drawn from it shifts nobody else's draws. */
+/** Derives an independent stream, consuming one value of `random`. Using the new stream does not affect any other. */
 export function streamFrom(random: SeededRandom): SeededRandom {
   return new SeededRandom(random.uint32());
 }
 
-/** A seed that a name gives, the same whenever it is asked for (FNV-1a, 32 bits). */
+/** Derives a seed deterministically from a base seed and a name (32-bit FNV-1a). */
 export function seedOfName(seed: number, name: string): number {
   let hash = 0x811c9dc5 ^ seed;
   for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193);

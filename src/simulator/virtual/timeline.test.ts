@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { settle } from "./testing/settle.ts";
 import { type Action, Timeline } from "./timeline.ts";
 
-test("events run in order of time, and in order of scheduling at the same time", async () => {
+test("events run in time order, and in scheduling order when their times are equal", async () => {
   const script = fc.array(
     fc.record({ at: fc.integer({ min: 0, max: 20 }), cancel: fc.boolean(), adds: fc.array(fc.integer({ max: 25 })) }),
     { maxLength: 60 },
@@ -36,7 +36,7 @@ test("events run in order of time, and in order of scheduling at the same time",
   );
 });
 
-test("cancelled events are swept out and leave the others in order", async () => {
+test("sweeping out cancelled events keeps the remaining events in order", async () => {
   const timeline = new Timeline(settle);
   const seen: number[] = [];
   for (let index = 0; index < 10_000; index++) {
@@ -52,7 +52,7 @@ test("cancelled events are swept out and leave the others in order", async () =>
   );
 });
 
-test("promises settle between two events, however long their chains", async () => {
+test("a long promise chain settles before the next event runs", async () => {
   const timeline = new Timeline(settle);
   const seen: string[] = [];
   const chain = async (): Promise<void> => {
@@ -65,7 +65,7 @@ test("promises settle between two events, however long their chains", async () =
   assert.deepEqual(seen, ["chain", "next"]);
 });
 
-test("a run ends when its condition holds, with the events behind it still to come", async () => {
+test("a run stops when its condition holds, and later events stay queued", async () => {
   const timeline = new Timeline(settle);
   let count = 0;
   for (let at = 1; at <= 5; at++) timeline.at(at, () => count++);
@@ -79,7 +79,7 @@ test("a run ends when its condition holds, with the events behind it still to co
   assert.equal(timeline.now, 5);
 });
 
-test("what an event throws comes out of the run, and the next run goes on", async () => {
+test("an exception from an event rejects the run, and the next run continues", async () => {
   const timeline = new Timeline(settle);
   let ran = false;
   timeline.at(1, () => {
@@ -93,7 +93,7 @@ test("what an event throws comes out of the run, and the next run goes on", asyn
   assert.equal(ran, true);
 });
 
-test("waiting events move where they are told, and keep their order at the same time", async () => {
+test("reschedule moves pending events, and keeps the scheduling order for equal times", async () => {
   const timeline = new Timeline(settle);
   const seen: string[] = [];
   class Named implements Action {
@@ -114,7 +114,7 @@ test("waiting events move where they are told, and keep their order at the same 
   assert.deepEqual(seen, ["b at 2", "c at 2", "2", "a at 5"]);
 });
 
-test("bad times and overlapping runs are refused with what is wrong", async () => {
+test("invalid times and overlapping runs are rejected with a descriptive error", async () => {
   const timeline = new Timeline(settle);
   assert.throws(() => timeline.at(Number.NaN, () => {}), /NaN/);
   await assert.rejects(timeline.run(-1), /-1 ms/);
@@ -123,7 +123,7 @@ test("bad times and overlapping runs are refused with what is wrong", async () =
   await run;
 });
 
-test("a loop that lets no time pass is found instead of running for ever", async () => {
+test("an event loop that never advances time fails instead of hanging", async () => {
   const timeline = new Timeline(() => Promise.resolve());
   const again = (): void => void timeline.at(0, again);
   again();

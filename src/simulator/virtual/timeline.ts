@@ -1,22 +1,22 @@
 /**
- * What happens when, in true virtual time: the one queue of a simulated world. It reads no clock and starts no timer: how
- * promises settle between two events is told from outside.
+ * The single event queue of a simulation, ordered by true virtual time, which machine clocks may drift from. It reads
+ * no real clock and starts no timer. The caller supplies the function that lets promises settle between events.
  */
 import type { Scheduled } from "../../environment.ts";
 import { assert } from "../../errors.ts";
 
-/** What an event does. An object with a `fire` of its own costs no closure. */
+/** The work of an event. An object that implements `fire` can be scheduled without allocating a closure. */
 export interface Action {
   fire(): void;
 }
 
-/** One event in the queue. A single class, so that comparing two stays cheap whatever they do. */
+/** One event in the queue. All events share this class, so that comparisons stay monomorphic and cheap. */
 class Entry implements Scheduled {
-  /** In virtual milliseconds. */
+  /** The due time, in virtual milliseconds. */
   time: number;
-  /** Later scheduled, higher: decides between equal times. */
+  /** The scheduling sequence number, which breaks ties between equal times. */
   readonly order: number;
-  /** Null: cancelled or done. */
+  /** Null once the event has been cancelled or has run. */
   action: Action | null;
 
   constructor(time: number, order: number, action: Action) {
@@ -30,9 +30,12 @@ class Entry implements Scheduled {
   }
 }
 
-/** So many events without any time passing are a loop that would never end. */
+/** This many events without time advancing are treated as an infinite loop. */
 const MAX_EVENTS_PER_INSTANT = 100_000;
-/** The queue is freed of cancelled events when it has grown to this, then to twice of what was left. */
+/**
+ * Cancelled events are first swept out when the heap reaches this size, and later when it has doubled since the last
+ * sweep.
+ */
 const MIN_SWEEP_SIZE = 1024;
 
 export class Timeline {
@@ -40,46 +43,49 @@ export class Timeline {
   #now = 0;
   #order = 0;
   #events = 0;
-  /** A binary heap: the children of i are 2i+1 and 2i+2, none is due before its parent. */
+  /** A binary min-heap. The children of index i are 2i+1 and 2i+2, and no entry is due before its parent. */
   #heap: Entry[] = [];
   #sweepAt = MIN_SWEEP_SIZE;
-  /** What is due at once, in order. All of the heap with the same time was scheduled before. */
+  /**
+   * A FIFO queue of the events that are due now. Heap entries with the same time were scheduled earlier, so they run
+   * first.
+   */
   #immediate: Entry[] = [];
   #immediateHead = 0;
   #running = false;
   #eventsThisInstant = 0;
 
   /**
-   * @param settle resolves when all promise work that an event set going is done, as between two turns of an event
-   *   loop. On Node `() => new Promise(setImmediate)` does it; `process.nextTick` in its place is three times as quick.
+   * @param settle Resolves when all promise callbacks triggered by an event have run, as between two event-loop
+   * iterations. On Node, `() => new Promise(setImmediate)` works, and `process.nextTick` is three times as fast.
    */
   constructor(settle: () => Promise<void>) {
     this.#settle = settle;
   }
 
-  /** Virtual milliseconds since the beginning; fractions allowed. */
+  /** Virtual milliseconds since the start of the simulation, possibly fractional. */
   get now(): number {
     return this.#now;
   }
 
-  /** Events run so far. */
+  /** The number of events that have run. */
   get events(): number {
     return this.#events;
   }
 
-  /** Runs `run` at a time; one that is past means as soon as what is due already is done. */
+  /** Schedules `run` at `time`. If that time has passed, it runs after the events that are already due. */
   at(time: number, run: () => void): Scheduled {
     return this.schedule(time, { fire: run });
   }
 
-  /** `at` for an object that knows what to do. */
+  /** Like `at`, but takes an `Action` instead of a function. */
   schedule(time: number, action: Action): Scheduled {
     if (time > this.#now) {
       const entry = new Entry(time, this.#order++, action);
       this.#push(entry);
       return entry;
     }
-    // A NaN would put the heap out of order without a word.
+    // A NaN would silently corrupt the heap order.
     assert(time <= this.#now, `an event cannot be scheduled at ${time}: give a time in milliseconds`);
     const entry = new Entry(this.#now, this.#order++, action);
     this.#immediate.push(entry);
@@ -87,8 +93,8 @@ export class Timeline {
   }
 
   /**
-   * Runs events until `until()` holds, asked at the start and after each event, or until `forMs` have passed.
-   * Resolves to `until()`; rejects with what an event threw.
+   * Runs events until `until()` returns true or `forMs` have passed. The condition is checked at the start and after
+   * each event. Resolves to its last result, and rejects if an event throws.
    */
   async run(forMs: number, until: () => boolean = never): Promise<boolean> {
     assert(forMs >= 0, `cannot advance time by ${forMs} ms: use 0 or more`);
@@ -96,7 +102,7 @@ export class Timeline {
     this.#running = true;
     try {
       const end = this.#now + forMs;
-      // What was done before the run may have set promises going.
+      // Code that ran before this call may have left promise callbacks pending.
       await Promise.resolve();
       await this.#settle();
       while (!until()) {
@@ -117,8 +123,8 @@ export class Timeline {
   }
 
   /**
-   * Moves waiting events to where `timeOf` says; null leaves one where it is. For clocks that change their pace: those
-   * whose time is past then come at once, in the order of their times.
+   * Moves each future event to the time that `timeOf` returns, or leaves it if that is null. Used when a clock's rate
+   * changes or the clock jumps. Events that move into the past run immediately, in the order of their new times.
    */
   reschedule(timeOf: (action: Action) => number | null): void {
     const heap = this.#heap;
@@ -129,7 +135,7 @@ export class Timeline {
     for (let at = (heap.length >> 1) - 1; at >= 0; at--) this.#siftDown(heap[at] as Entry, at);
   }
 
-  /** The next action due by `end`, and sets the time to it; null: there is none. */
+  /** Removes the next action that is due by `end` and advances the time to it. Returns null if there is none. */
   #take(end: number): Action | null {
     for (;;) {
       const first = this.#heap[0];
@@ -185,7 +191,7 @@ export class Timeline {
     if (last !== undefined && this.#heap.length > 0) this.#siftDown(last, 0);
   }
 
-  /** Puts an entry where `parent` was, or below. */
+  /** Places `entry` at index `parent` and sifts it down until the heap is ordered. */
   #siftDown(entry: Entry, parent: number): void {
     const heap = this.#heap;
     const size = heap.length;
@@ -201,7 +207,7 @@ export class Timeline {
     heap[parent] = entry;
   }
 
-  /** Drops cancelled events: deadlines that were met outnumber all else. */
+  /** Removes cancelled events from the heap. Most entries are timeouts that were cancelled before they expired. */
   #sweep(): void {
     const heap = this.#heap.filter(({ action }) => action !== null);
     this.#heap = heap;

@@ -8,15 +8,15 @@ export interface ConnectionPair {
   readonly machines: { readonly a: VirtualMachine; readonly b: VirtualMachine };
   readonly a: Environment & { process: VirtualProcess };
   readonly b: Environment & { process: VirtualProcess };
-  /** On b, port 1. */
+  /** Listens on port 1 of machine b. */
   readonly listener: Listener;
-  /** Dialled by a. */
+  /** The end on machine a, which dialled. */
   readonly near: Connection;
-  /** Accepted by b. */
+  /** The end on machine b, which accepted. */
   readonly far: Connection;
 }
 
-/** Two machines with a connection from a to b. */
+/** Boots two machines and opens a connection from a to b. */
 export async function connectPair(sim: MachineFixture): Promise<ConnectionPair> {
   const machines = { a: sim.machine("a"), b: sim.machine("b") };
   const a = sim.boot(machines.a);

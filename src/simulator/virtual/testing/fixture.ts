@@ -1,4 +1,4 @@
-/** One or more simulated machines and the queue that drives them: what a test of this room starts from. */
+/** A test fixture with one or more simulated machines, their network and the timeline that drives them. */
 
 import type { Environment, Logger } from "../../../environment.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
@@ -31,7 +31,7 @@ export class MachineFixture {
     return { ...environment, process };
   }
 
-  /** What a promise comes to, with time going on until then. */
+  /** Runs the timeline until `promise` settles, and returns its result. Throws if that takes more than `withinMs`. */
   async until<T>(promise: Promise<T>, withinMs = 60_000): Promise<T> {
     let settled = false;
     const markSettled = (): void => {

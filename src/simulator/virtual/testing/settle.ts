@@ -1,4 +1,7 @@
-/** Resolves when no promise has anything left to do: Node works off all of them before it comes back to this queue. */
+/**
+ * Resolves when no promise callbacks are pending. Node drains the microtask queue before it returns to the `nextTick`
+ * queue.
+ */
 export function settle(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));
 }
