@@ -1,4 +1,4 @@
-/** All animals of the zoo. */
+/** All mutants of the mutation suite. */
 import type { Mutant } from "./mutant.ts";
 import { coordinator } from "./mutants/coordinator.ts";
 import { elections } from "./mutants/elections.ts";

@@ -1,17 +1,20 @@
-/** How much of the processor another process has used: real time says little of one on a busy machine. */
+/** Measures the CPU time of another process. On a busy machine, elapsed time says little about a process's progress. */
 import { readFileSync } from "node:fs";
 
-/** Of Linux, whatever the machine: the kernel counts in hundredths of a second for its users. */
+/** The length of a clock tick in /proc (USER_HZ). Linux reports CPU time to user space in hundredths of a second. */
 const TICK_MS = 10;
-/** Place of the user time among the fields behind the process's name; the system's is the next one. */
+/** The index of the user time among the fields after the process name. The system time is the next field. */
 const USER_TIME_FIELD = 11;
 
-/** Milliseconds since its start; null: this system does not tell, or there is no such process. */
+/**
+ * Returns the CPU time that the process has used, in milliseconds. Returns null if /proc is unavailable or the process
+ * does not exist.
+ */
 export function cpuMsOf(pid: number | undefined): number | null {
   if (pid === undefined) return null;
   try {
     const line = readFileSync(`/proc/${pid}/stat`, "utf8");
-    // A name may hold anything, parentheses too.
+    // The process name may contain any character, including parentheses.
     const fields = line.slice(line.lastIndexOf(")") + 2).split(" ");
     const ticks = Number(fields[USER_TIME_FIELD]) + Number(fields[USER_TIME_FIELD + 1]);
     return Number.isFinite(ticks) ? ticks * TICK_MS : null;

@@ -1,13 +1,13 @@
-/** Looks for one defect: seed after seed until one shows it, then in how many of the next ones it shows. */
+/** Tries to detect one mutant: runs seeds until one fails, then counts how many of the following seeds also fail. */
 import type { Level, Mutant } from "./mutant.ts";
 import { type Failure, SeedProcess } from "./seed-process.ts";
 import type { Target } from "./target.ts";
 
 export interface DetectOptions {
   readonly target: Target;
-  /** The first seed is 1; at most this many. */
+  /** The maximum number of seeds to try, starting from seed 1. */
   readonly seeds: number;
-  /** Seeds behind the one that showed it, for the rate. */
+  /** The number of additional seeds to run after the first detection, to estimate the detection rate. */
   readonly rateSeeds: number;
   readonly timeoutMs: number;
 }
@@ -15,26 +15,31 @@ export interface DetectOptions {
 export interface Detection {
   readonly seed: number;
   readonly failure: Failure;
-  /** Seconds of the processor until then. */
+  /** The CPU time until the detection, in seconds. */
   readonly seconds: number;
-  /** In how many of the `rateSeeds` behind it, too. */
+  /** The number of the following `rateSeeds` seeds that also detected the mutant. */
   readonly repeatCount: number;
 }
 
 export interface MutantResult {
   readonly mutant: Mutant;
   readonly target: Target;
-  /** Null: it escaped. */
+  /** Null if the mutant escaped detection. */
   readonly detection: Detection | null;
-  /** Seeds that failed, but do so without the defect, too. */
+  /** Seeds that failed with the mutant but also fail without it. */
   readonly controlFailures: readonly number[];
   readonly seconds: number;
 }
 
-/** A patch that does not even run: no property was violated by what it meant to say. */
+/**
+ * Matches errors of a patch that is not valid code. Such a failure does not show that the intended bug was detected.
+ */
 const BROKEN_PATCH = /ReferenceError|SyntaxError|is not a function/;
 
-/** The program as it is, on the seeds that failed with a defect: what fails there as well is no find. */
+/**
+ * Control runs: repeats a failing seed on the unmodified code. A seed that also fails there does not count as a
+ * detection.
+ */
 export class Controls {
   readonly #timeoutMs: number;
   readonly #processes = new Map<string, SeedProcess>();
@@ -50,14 +55,14 @@ export class Controls {
     const name = `${level}/${engine}/${profile}/${seed}`;
     const known = this.#results.get(name);
     if (known !== undefined) return known;
-    // One after the other: a process runs one seed at a time.
+    // Runs are serialized, because a process handles one seed at a time.
     const result = this.#last.then(() => this.#process(level).run(seed, target));
     this.#last = result.catch(() => null);
     this.#results.set(name, result);
     return result;
   }
 
-  /** Seconds of the processor. */
+  /** The total CPU time of the control runs, in seconds. */
   get cpuSeconds(): number {
     return [...this.#processes.values()].reduce((sum, process) => sum + process.cpuSeconds, 0);
   }
@@ -75,7 +80,7 @@ export class Controls {
   }
 }
 
-/** @throws Error if nothing could be measured: see `SeedProcess.run`, or the patch is wrong in another way than it says */
+/** @throws Error if the mutant could not be measured (see `SeedProcess.run`), or its patch is not valid code. */
 export async function detect(mutant: Mutant, options: DetectOptions, controls: Controls): Promise<MutantResult> {
   const { target, seeds, rateSeeds, timeoutMs } = options;
   const process = new SeedProcess({ mutant, level: target.level, timeoutMs });

@@ -1,6 +1,6 @@
 /**
- * Lives of bare engines in which a defect's situation is common: as the seed draws them, with more of what is needed. Neither
- * when anything happens is said here, nor to whom.
+ * Fault profiles for engine-only simulations. Each adjusts the seed's plan to make the conditions that a mutant needs
+ * common. The seed still decides when faults happen and which members they affect.
  */
 
 import type { SwarmPlan } from "../../src/server/consensus/testing/swarm-plan.ts";
@@ -15,10 +15,13 @@ export type EngineProfileName =
   | "members that change";
 
 const profiles: Readonly<Record<EngineProfileName, (plan: SwarmPlan) => SwarmPlan>> = {
-  /** Disks lose what they had acknowledged. Six of seven plans have none of that: small clusters could not bear it. */
+  /**
+   * Disks lose acknowledged writes. Six of seven ordinary plans omit this fault, because small clusters cannot tolerate
+   * it.
+   */
   "lost writes": (plan) => ({ ...plan, members: 3 + (plan.members % 3), damage: true, phase2: null }),
 
-  /** Nothing but disks is slow or hangs, so that a leader stays one for as long as its own does. */
+  /** The only faults are slow or hung disks, so a leader stays in place until its own disk stalls. */
   "stalled disks": (plan) => ({
     ...plan,
     members: 2 + (plan.members % 3),
@@ -51,7 +54,9 @@ const profiles: Readonly<Record<EngineProfileName, (plan: SwarmPlan) => SwarmPla
   }),
 };
 
-/** Groups that go from one of these ordeals to the next; most plans have few of a kind, or none. */
+/**
+ * Returns a plan that runs the given targeted scenarios back to back. Most ordinary plans contain few or none of each.
+ */
 function withScenarios(plan: SwarmPlan, scenarios: readonly TargetedScenarioName[]): SwarmPlan {
   return {
     ...plan,
@@ -70,7 +75,7 @@ export function isEngineProfile(profile: string): profile is EngineProfileName {
   return Object.hasOwn(profiles, profile);
 }
 
-/** @param habitat others than those of engines change nothing */
+/** Applies an engine fault profile to a plan. Returns the plan unchanged for any other profile name. */
 export function applyEngineProfile(profile: string, plan: SwarmPlan): SwarmPlan {
   return isEngineProfile(profile) ? profiles[profile](plan) : plan;
 }

@@ -1,4 +1,4 @@
-/** Fault profiles in which one optimization is always active, with the faults that expose its mistakes. */
+/** Fault profiles in which one optimization is always active, with the faults that expose bugs in it. */
 import { withHandoffs, withWork } from "../../src/simulator/cluster/plan/draw-work.ts";
 import { type FaultProfile, QUIET } from "./fault-profile.ts";
 

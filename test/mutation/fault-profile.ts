@@ -4,15 +4,15 @@ import type { FaultKind } from "../../src/simulator/cluster/faults/fault.ts";
 import type { Plan } from "../../src/simulator/cluster/plan/plan.ts";
 
 export interface FaultProfile {
-  /** Only these kinds of faults; absent: as drawn. */
+  /** The only fault types to inject. Default: chosen by the seed. */
   readonly faults?: readonly FaultKind[];
-  /** Size of the cluster, between these; absent: as drawn. */
+  /** The minimum and maximum cluster size. Default: chosen by the seed. */
   readonly members?: readonly [number, number];
-  /** Time with faults, ms, evenly between these. */
+  /** The range from which the duration of the fault phase is drawn uniformly, in milliseconds. */
   readonly forMs?: readonly [number, number];
-  /** Changes the plan further; `random` is a stream of the seed's own. */
+  /** Makes further changes to the plan. `random` is a separate stream derived from the seed. */
   readonly shape?: (plan: Plan, random: SeededRandom) => Plan;
 }
 
-/** Clients that only read and write. */
+/** Workload settings that leave only the clients that read and write keys. */
 export const QUIET = { watchers: 0, readers: 0, leaseholders: 0, lockers: 0 } as const;

@@ -1,7 +1,7 @@
 /**
- * Kinds of life: a plan as its seed drew it, but with more of what some defects need. None says when anything happens, or
- * to whom; that stays with the seed. What a plain plan has in one run of ten is thus in most, and a hunt is ten times
- * shorter.
+ * Fault profiles for whole clusters. Each adjusts the seed's plan to make the conditions that certain mutants need more
+ * frequent. The seed still decides when faults happen and which members they affect. A condition that occurs in one
+ * ordinary run in ten then occurs in most runs, so detection is about ten times faster.
  */
 import { SeededRandom } from "../../src/server/consensus/random.ts";
 import { drawPlan } from "../../src/simulator/cluster/plan/draw.ts";
@@ -72,7 +72,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "any life": {},
   ...fastPathProfiles,
 
-  /** What clients ask for matters, and little else happens. */
+  /** A varied mix of client requests, with few faults. */
   calls: {
     faults: ["kill", "crash"],
     forMs: [1_500, 3_000],
@@ -98,7 +98,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     shape: (plan, random) => withSmallFiles(plan, random),
   },
 
-  /** Disks that rot again and again under logs of few and large batches, while little else happens. */
+  /** Repeated bit rot in logs that consist of a few large batches, with no other faults. */
   "rotten logs": {
     faults: ["bitRot"],
     members: [3, 3],
@@ -106,7 +106,10 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     shape: (plan, random) => withShortSegments(withSmallFiles(plan, random), { thinkMs: 100, valueBytes: 600 }),
   },
 
-  /** Nearly each entry begins a file, so that a snapshot, which takes as long as some writes, lets files go all the time. */
+  /**
+   * Nearly every entry starts a new segment. A snapshot takes as long as several writes, so segments are released
+   * constantly.
+   */
   "short logs": {
     faults: ["crash", "crashAll", "kill"],
     members: [1, 3],
@@ -117,7 +120,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     },
   },
 
-  /** Disks on which syncs fail, and members that start again from what is there. */
+  /** Syncs fail, and members restart from whatever is on disk. */
   "failing syncs": {
     faults: ["failingSync", "crash"],
     members: [2, 3],
@@ -140,7 +143,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     shape: (plan) => ({ ...plan, workload: { ...plan.workload, thinkMs: 30, readers: 1 } }),
   },
 
-  /** Members that give calls up long before there is a leader again, and clients that would wait. */
+  /** Members time out calls long before a new leader is elected, while clients have long timeouts. */
   "impatient members": {
     faults: ["kill", "isolate", "crash", "partition", "crashAll"],
     members: [2, 3],
@@ -152,7 +155,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     }),
   },
 
-  /** Members that are away while others go on, and are brought forward by snapshots. */
+  /** Members fall behind while the others make progress, and catch up through snapshots. */
   "late members": {
     faults: ["isolate", "partition", "pause", "kill", "transfer", "slowLink", "slowDisk", "resetLinks", "addLearner"],
     members: [3, 4],
@@ -173,7 +176,9 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     },
   },
 
-  /** As late members; their snapshots come in many pieces, which are sent again early, and are soon given up for newer ones. */
+  /**
+   * Like "late members", but snapshots are sent in many chunks, resent early, and soon superseded by newer snapshots.
+   */
   "broken transfers": {
     faults: ["pause", "kill"],
     members: [3, 3],
@@ -192,7 +197,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     },
   },
 
-  /** Many writes while a snapshot is written, and members that start from it. */
+  /** Many writes arrive while a snapshot is being written, and members later start from that snapshot. */
   "slow snapshots": {
     faults: ["kill", "isolate"],
     members: [3, 3],
@@ -239,7 +244,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     forMs: [5_000, 12_000],
     shape: (plan, random) => ({
       ...plan,
-      // Some last as long as leases live.
+      // Some faults last about as long as a lease's TTL.
       faults: plan.faults.map((fault) => ({
         ...fault,
         forMs: (random.chance(0.3) ? 1_000 / plan.cluster.electionMs : 1) * fault.forMs,
@@ -259,7 +264,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "moved leaders": movedLeaders(3),
   "moved leaders of five": movedLeaders(5),
 
-  /** Many leases that end, on disks that take long to write that down. */
+  /** Many leases expire, and slow syncs delay their revocation. */
   "ends of leases": {
     faults: [],
     members: [1, 3],
@@ -293,7 +298,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       ),
   },
 
-  /** So few changes that streams whose clients do not read are filled by what says that there is nothing new. */
+  /** Writes are so rare that the streams of clients that stop reading fill up with progress notifications. */
   "quiet watches": {
     faults: [],
     members: [1, 1],
@@ -311,7 +316,10 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     }),
   },
 
-  /** Members that stand still, and then hear at once of many watches that begin in the past, each a little elsewhere. */
+  /**
+   * Members are paused, and on resuming receive many watch requests at once, with slightly different past start
+   * revisions.
+   */
   "paused watches": {
     faults: ["pause"],
     members: [1, 2],
@@ -323,7 +331,9 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       ),
   },
 
-  /** Programs that use locks, counters and the like. Members fall seldom: it is programs that matter. */
+  /**
+   * Client processes use locks, counters and other recipes. Member faults are rare, because the clients are under test.
+   */
   recipes: {
     faults: ["kill", "isolate", "transfer", "clientCut"],
     members: [1, 3],
@@ -331,7 +341,9 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     shape: (plan, random) => withRecipes(random.chance(0.5) ? { ...plan, faults: [] } : plan),
   },
 
-  /** Programs that hold an office for a moment, again and again, and whose calls end before the answers come. */
+  /**
+   * Client processes repeatedly hold leadership for a short time, and their calls time out before the responses arrive.
+   */
   "lost answers": {
     faults: [],
     members: [1, 3],
@@ -353,7 +365,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       ),
   },
 
-  /** Programs whose sessions are renewed by answers that take long, and are cut off before the next renewal. */
+  /** Session renewals get slow responses, and the client is then cut off before its next renewal. */
   "late answers": {
     faults: [],
     members: [1, 3],
@@ -367,7 +379,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
           Array.from({ length: Math.round(plan.durationMs / ttlMs) }, () => {
             const at = random.between(0, plan.durationMs);
             const link = { target: random.below(programs), members: ALL_MEMBERS };
-            // Some renewals are still answered in it: a session believes in those.
+            // Some renewals still get a response during the slow period, and the session relies on them.
             const slowMs = random.between(0.3, 1.5) * ttlMs;
             return [
               { ...link, kind: "slowWay", at, forMs: slowMs, amount: random.between(0.13, 0.36) * ttlMs } as const,
@@ -377,7 +389,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       ),
   },
 
-  /** Programs that stand still for longer than their sessions live, while they hold something. */
+  /** Client processes are paused for longer than their session TTL while they hold a lock or leadership. */
   pauses: {
     faults: [],
     members: [1, 2],
@@ -409,7 +421,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "busy sagas": busyTransactionProfile("sagas"),
   "three-phase": { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, threePhase: true }) },
 
-  /** Programs that are cut off in the midst of transfers, for longer than their sessions live, and go on. */
+  /** Client processes are cut off in the middle of a transfer for longer than their session TTL, and then continue. */
   "lost sessions": {
     ...transactionProfile("transfers"),
     forMs: [5_000, 8_000],
@@ -425,7 +437,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 };
 
-/** Leaders that are paused while another is elected, and reconnect late; and lease holders that soon stop renewing. */
+/** Leaders are paused while a successor is elected, and reconnect late. Lease holders stop renewing early. */
 function movedLeaders(members: number): FaultProfile {
   return {
     faults: [],
@@ -451,7 +463,7 @@ function movedLeaders(members: number): FaultProfile {
           thinkMs: 400,
           leaseholders: 16,
           leaseSteps: 1,
-          // Who waits longer asks nobody who was moved a second time.
+          // With a longer timeout, a client would not send a second request to a migrated member.
           patienceMs: 400,
         },
       };
@@ -459,7 +471,7 @@ function movedLeaders(members: number): FaultProfile {
   };
 }
 
-/** Programs that do this for each other. Members fall seldom. */
+/** Client processes run the given queue, task or schedule workload. Member faults are rare. */
 function workProfile(name: WorkName): FaultProfile {
   return {
     faults: ["kill", "isolate", "transfer", "clientCut"],
@@ -471,14 +483,17 @@ function workProfile(name: WorkName): FaultProfile {
       const only = { ...recipes, recipes: [name], thinkMs: 150 };
       if (name === "tasks") return { ...rest, recipes: { ...only, holdMs: random.chance(0.5) ? 2 : 400 } };
       if (name !== "queue") return { ...rest, recipes: only };
-      // Who holds messages for long loses them often.
+      // Consumers that hold messages for a long time often lose their claims.
       const [holdMs, visibilityMs] = random.chance(0.5) ? [600, null] : [300, 150];
       return { ...rest, recipes: { ...only, holdMs, work: { ...recipes.work, visibilityMs } } };
     },
   };
 }
 
-/** Programs that change several places together, far from the cluster, and die again and again; places fail, too. */
+/**
+ * Client processes run distributed transactions over slow links to the cluster, and are killed repeatedly. Participants
+ * fail too.
+ */
 function transactionProfile(name: TransactionName): FaultProfile & Required<Pick<FaultProfile, "shape">> {
   return {
     faults: [],
@@ -516,7 +531,7 @@ function transactionProfile(name: TransactionName): FaultProfile & Required<Pick
   };
 }
 
-/** As `changing`, without slow links or crashes, so that many more transactions overlap and finish. */
+/** Like `transactionProfile`, but without slow links or crashes, so that many more transactions overlap and finish. */
 function busyTransactionProfile(name: TransactionName): FaultProfile {
   const base = transactionProfile(name);
   return {
@@ -528,10 +543,13 @@ function busyTransactionProfile(name: TransactionName): FaultProfile {
   };
 }
 
-/** Bit n stands for slot n. */
+/** A bit mask that selects every member. Bit n stands for member slot n. */
 const ALL_MEMBERS = 2 ** 16 - 1;
 
-/** Programs that hold one thing again and again, under faults of their own. */
+/**
+ * Returns a plan in which client processes contend for a single name per recipe, under the client faults from
+ * `faultsOf`.
+ */
 function withHolders(
   plan: Plan,
   names: readonly RecipeName[],
@@ -548,7 +566,7 @@ function withHolders(
 
 export const profileNames: readonly ProfileName[] = Object.keys(profiles) as ProfileName[];
 
-/** Segments and snapshots of few entries: what happens at their ends happens often. */
+/** Uses small segments and frequent snapshots, so that segment rollover and log release happen often. */
 function withSmallFiles(plan: Plan, random: SeededRandom): Plan {
   const { cluster, workload } = plan;
   return {
@@ -557,7 +575,7 @@ function withSmallFiles(plan: Plan, random: SeededRandom): Plan {
       ...cluster,
       snapshotCount: random.chance(0.7) ? 5 + random.below(30) : 100_000,
       snapshotCatchupEntries: random.chance(0.6) ? 0 : random.below(10),
-      // A follower must be able to overtake clients that go on.
+      // A small history budget keeps snapshots small, so that a follower can catch up while clients keep writing.
       historyBudgetBytes: 10 << 10,
       tuning: { ...cluster.tuning, segmentBytes: (random.chance(0.7) ? 4 : 64) << 10 },
     },
@@ -565,7 +583,7 @@ function withSmallFiles(plan: Plan, random: SeededRandom): Plan {
   };
 }
 
-/** A snapshot every few entries, which are forgotten at once. */
+/** Takes a snapshot every few entries, and discards those entries immediately. */
 function withSnapshots(
   plan: Plan,
   random: SeededRandom,
@@ -579,7 +597,7 @@ function withSnapshots(
   };
 }
 
-/** Segments of the smallest size, and two clients that write this. */
+/** Uses segments of the minimum size, and two clients with the given think time and value size. */
 function withShortSegments(plan: Plan, { thinkMs, valueBytes }: Pick<WorkloadPlan, "thinkMs" | "valueBytes">): Plan {
   const { cluster, workload } = plan;
   return {
@@ -589,7 +607,10 @@ function withShortSegments(plan: Plan, { thinkMs, valueBytes }: Pick<WorkloadPla
   };
 }
 
-/** The plan of a seed in a habitat. @param engine its name in `src/server/consensus/engines.ts` */
+/**
+ * Returns the plan for a seed under a fault profile.
+ * @param engine The engine's name in `src/server/consensus/engines.ts`.
+ */
 export function planOf(seed: number, engine: string, name: ProfileName): Plan {
   const { faults, members: sizes, forMs, shape }: FaultProfile = profiles[name];
   const random = new SeededRandom(seed ^ 0x7a6f6f);

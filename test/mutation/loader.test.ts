@@ -1,4 +1,7 @@
-/** The measure is worth something only if the patched text is what runs: in a process, and in a worker thread of it. */
+/**
+ * Checks that the patched source is what actually runs, both in the main thread and in worker threads. Otherwise the
+ * suite's results are meaningless.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { describe, it } from "node:test";
@@ -8,7 +11,10 @@ import { applyPatches } from "./patch.ts";
 
 const project = fileURLToPath(new URL("../..", import.meta.url));
 
-/** What a program prints that asks for a quorum of 2 in a group of 4, here and in a worker. */
+/**
+ * A program that prints the majority of 4 members, the active mutant and the unpatched files, for its main thread and a
+ * worker.
+ */
 const program = `
   import { Worker, isMainThread, parentPort } from "node:worker_threads";
   import { majority } from "./src/server/consensus/membership.ts";
@@ -30,24 +36,24 @@ function run(mutant: string): { status: number | null; stdout: string; stderr: s
   });
 }
 
-/** A data: URL has no folder that paths could be relative to. */
+/** Makes the import paths absolute, because a data: URL cannot resolve relative paths. */
 function withAbsoluteImports(text: string): string {
   return text.replaceAll('"./', () => `"${new URL("../..", import.meta.url).href}`);
 }
 
-describe("the zoo's loader", () => {
-  it("changes nothing without a defect", () => {
+describe("the mutation loader", () => {
+  it("changes nothing when no mutant is selected", () => {
     const { stdout, stderr } = run("");
     assert.deepEqual(JSON.parse(stdout || "null"), { seen: [3, null, []], inWorker: [3, null, []] }, stderr);
   });
 
-  it("runs the patched text, in the process and in its worker threads", () => {
+  it("runs the patched source in the main thread and in worker threads", () => {
     const { stdout, stderr } = run("half-is-a-majority");
     const seen = [2, "half-is-a-majority", []];
     assert.deepEqual(JSON.parse(stdout || "null"), { seen, inWorker: seen }, stderr);
   });
 
-  it("names the files that were not loaded, and so not patched", () => {
+  it("lists the files that were never loaded and therefore not patched", () => {
     const { stdout, stderr } = run("figure-8");
     assert.deepEqual(
       JSON.parse(stdout || "null").seen,
@@ -56,7 +62,7 @@ describe("the zoo's loader", () => {
     );
   });
 
-  it("refuses a defect that does not exist", () => {
+  it("rejects an unknown mutant", () => {
     const { status, stderr } = run("no-such-bug");
     assert.notEqual(status, 0);
     assert.match(stderr, /QUORATE_MUTANT is no-such-bug, which is not a known mutant/);
@@ -73,11 +79,11 @@ describe("a patch", () => {
     patches: [{ file: "a.ts", text, replacement }],
   });
 
-  it("takes a replacement as it is", () => {
+  it("inserts the replacement literally, without expanding $ patterns", () => {
     assert.equal(applyPatches(mutant("one", "$& $1"), "a.ts", "one two"), "$& $1 two");
   });
 
-  it("must fit exactly once, and must change something", () => {
+  it("must match exactly once and must change the file", () => {
     assert.throws(
       () => applyPatches(mutant("three", ""), "a.ts", "one two"),
       /made-up does not match a.ts.* 0 times.*three/s,

@@ -1,10 +1,10 @@
 /**
- * Patches the sources while Node loads them, so that the program itself holds no switches:
+ * Patches the sources as Node loads them, so that the production code needs no test switches:
  *
- *     QUORATE_ZOO_DEFECT=figure-8 node --import ./test/mutation/loader.ts some-program.ts
+ *     QUORATE_MUTANT=figure-8 node --import ./test/mutation/loader.ts some-program.ts
  *
- * Without the variable, or with an empty one, nothing is changed. Worker threads inherit both the variable and the
- * `--import`, so they run the same patched sources.
+ * If the variable is unset or empty, nothing is patched. Worker threads inherit both the variable and the `--import`,
+ * so they run the same patched sources.
  */
 import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
@@ -16,16 +16,19 @@ import { applyPatches, filesOf } from "./patch.ts";
 export const mutantVariable = "QUORATE_MUTANT";
 
 const project = new URL("../..", import.meta.url).href;
-/** Node's word for a module whose types are to be stripped. */
+/** Node's format name for a module whose types must be stripped. */
 const TYPESCRIPT_FORMAT = "module-typescript";
 const unpatched = new Set<string>();
 
-/** Files of the defect that were not loaded yet, in this thread: while there are some, nothing has been measured. */
+/**
+ * Returns the mutant's files that this thread has not loaded yet. A run is not a valid measurement unless the list is
+ * empty.
+ */
 export function unpatchedFiles(): string[] {
   return [...unpatched];
 }
 
-/** The defect this process runs with; null: none. */
+/** The mutant that this process runs with, or null if there is none. */
 export const activeMutant: Mutant | null = findMutant(process.env[mutantVariable] ?? "");
 
 function findMutant(name: string): Mutant | null {
@@ -40,8 +43,8 @@ function findMutant(name: string): Mutant | null {
 }
 
 /**
- * Imports of the project's own sources. Node would look for each file, and for the package that it is in, before it reads
- * it: for some hundred modules that is nearly half of the time in which a process starts.
+ * Installs hooks that resolve, load and patch the project's own sources. Node's default resolver would look up each
+ * file and its package before reading it, which for several hundred modules takes nearly half of the startup time.
  */
 function install(mutant: Mutant | null): void {
   for (const file of mutant === null ? [] : filesOf(mutant)) unpatched.add(file);

@@ -1,9 +1,9 @@
-/** What a deliberate defect is: a wrong version of a few lines of the sources, as data. */
+/** The definition of a mutant: a deliberate bug, stored as patches to a few lines of the sources. */
 
 import type { EngineProfileName } from "./engine-fault-profiles.ts";
 import type { ProfileName } from "./fault-profiles.ts";
 
-/** The room of `src/` whose promise is broken. */
+/** The module of `src/` whose guarantee the mutant breaks. */
 export type Module =
   | "consensus"
   | "storage"
@@ -16,38 +16,45 @@ export type Module =
   | "transactions";
 
 /**
- * Where a defect is hunted. `engine`: bare engines, `src/server/consensus/testing`. `cluster`: whole members, `src/simulator/cluster`.
- * `protocol`: bare commit protocols, `src/client/transactions/protocol/testing`, where the first seeds are exhaustive runs.
+ * The simulation that runs a mutant.
+ * - `engine`: consensus engines alone (`src/server/consensus/testing`).
+ * - `cluster`: whole members (`src/simulator/cluster`).
+ * - `protocol`: commit protocols alone (`src/client/transactions/protocol/testing`). The first seeds are exhaustive
+ *   runs.
  */
 export type Level = "engine" | "cluster" | "protocol";
 
-/** One wrong piece of one file. */
+/** One text replacement in one file. */
 export interface Patch {
-  /** Relative to the project, with slashes: `src/server/consensus/raft/election.ts`. */
+  /** The path from the project root, with forward slashes, such as `src/server/consensus/raft/election.ts`. */
   readonly file: string;
-  /** The right text, exactly as in the file, where it stands exactly once. */
+  /** The original text. It must occur in the file verbatim and exactly once. */
   readonly text: string;
   readonly replacement: string;
 }
 
 export interface Mutant {
-  /** Unique, in kebab-case; for `--only` and the table. */
+  /** A unique name in kebab-case, used by `--only` and in the results table. */
   readonly name: string;
   readonly module: Module;
-  /** What the program does wrong, and whom that harms, in one sentence. */
+  /** A short description of the bug and its consequence. */
   readonly description: string;
-  /** Where the idea comes from: a paper, an issue, a report. */
+  /** The origin of the bug, such as a paper, an issue or a report. */
   readonly source: string;
-  /** Which protocol must run for it to show, by its name in `src/server/consensus/engines.ts`; "any": whichever does. */
+  /** The engine that the mutant needs, by its name in `src/server/consensus/engines.ts`, or "any". */
   readonly engine: string;
-  /** Kind of life in which the situation that it needs is common, for whole members or for engines; absent: any life. */
+  /**
+   * The cluster or engine fault profile that makes the conditions for the bug common. Default: "any life", the
+   * unmodified plan.
+   */
   readonly profile?: ProfileName | EngineProfileName;
   readonly patches: readonly Patch[];
 }
 
 /**
- * What lies in the consensus shows soonest, and for the least money, in the lives of bare engines; what lies in a commit
- * protocol, in exhaustive runs. Transactions with a habitat are those of programs.
+ * Returns the level that detects a mutant most cheaply: engines alone for consensus mutants, and exhaustive runs for
+ * commit protocol mutants. Transaction mutants with a fault profile need the client library, so they run on a whole
+ * cluster.
  */
 export function levelOf({ module, profile }: Mutant): Level {
   if (module === "transactions" && profile === undefined) return "protocol";

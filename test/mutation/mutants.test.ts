@@ -1,4 +1,7 @@
-/** Every defect must still fit the sources it is made for; run by `npm test`, so that who changes these brings it along. */
+/**
+ * Checks that every mutant still applies to the sources. It is part of `npm test`, so that a change to the sources must
+ * update the affected mutants.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
@@ -8,8 +11,8 @@ import { applyPatches, filesOf } from "./patch.ts";
 
 const textOf = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
 
-describe("the bug zoo", () => {
-  it("has at least 50 defects, each with a name of its own, a description and a source", () => {
+describe("the mutation suite", () => {
+  it("has at least 50 mutants, each with a unique name, a description and a source", () => {
     assert.ok(mutants.length >= 50, `${mutants.length} mutants`);
     assert.deepEqual(
       mutants.map(({ name }) => name).filter((name, at, all) => all.indexOf(name) !== at),
@@ -24,7 +27,7 @@ describe("the bug zoo", () => {
   });
 
   for (const mutant of mutants) {
-    it(`${mutant.name} fits the present sources, and they can be run with it`, () => {
+    it(`${mutant.name} applies to the current sources, and the result parses`, () => {
       for (const file of filesOf(mutant)) {
         const patched = applyPatches(mutant, file, textOf(file));
         assert.doesNotThrow(() => stripTypeScriptTypes(patched), `${file} with ${mutant.name}`);

@@ -1,14 +1,15 @@
-/** Puts a defect into the text of a source file. */
+/** Applies a mutant to the text of a source file. */
 import type { Mutant } from "./mutant.ts";
 
-/** The files of a defect, each once. */
+/** Returns the files that a mutant patches, without duplicates. */
 export function filesOf(mutant: Mutant): string[] {
   return [...new Set(mutant.patches.map(({ file }) => file))];
 }
 
 /**
- * The text of `file` with all patches of the defect that are for it, in their order.
- * @throws Error naming defect, file and text, if a text does not stand there exactly once: the file has changed since.
+ * Applies the mutant's patches for `file` to `source`, in order, and returns the result.
+ * @throws Error if a patch's text does not occur exactly once, which means that the file has changed, or if the patches
+ * change nothing.
  */
 export function applyPatches(mutant: Mutant, file: string, source: string): string {
   let patched = source;
@@ -21,7 +22,7 @@ export function applyPatches(mutant: Mutant, file: string, source: string): stri
           `update the mutant to match the file:\n${patch.text}`,
       );
     }
-    // As a function: a replacement may contain "$".
+    // Pass a function, because "$" has a special meaning in a replacement string.
     patched = patched.replace(patch.text, () => patch.replacement);
   }
   if (patched === source)

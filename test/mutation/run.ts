@@ -1,12 +1,13 @@
 /**
- * `npm run test:mutation`: how much of the zoo the random simulation catches. README.md says how to read the table.
+ * `npm run test:mutation` measures how many mutants the randomized simulation detects. README.md explains the results
+ * table.
  *
- *     npm run test:mutation                                    all defects of all engines, at most 2000 seeds each
- *     npm run test:mutation -- --only figure-8,lease-revived   these
- *     npm run test:mutation -- --seeds 300 --jobs 1            quicker, and kinder to the machine
- *     npm run test:mutation -- --control --seeds 200           the program as it is: nothing may be found
+ *     npm run test:mutation                                    all mutants of all engines, at most 2000 seeds each
+ *     npm run test:mutation -- --only figure-8,lease-revived   only these mutants
+ *     npm run test:mutation -- --seeds 300 --jobs 1            fewer seeds, one process at a time
+ *     npm run test:mutation -- --control --seeds 200           the unmodified code, on which no seed may fail
  *
- * Ends with code 1 if a defect escapes (or if the control finds one), with 2 if it could not measure.
+ * Exits with code 1 if a mutant escapes or a control run fails, and with code 2 if a mutant could not be measured.
  */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
@@ -17,7 +18,7 @@ import type { Level, Mutant } from "./mutant.ts";
 import { describeResult, table } from "./table.ts";
 import { describeTarget, type Target, targetOf } from "./target.ts";
 
-/** What runs where any protocol will do. */
+/** The engine for mutants that do not need a specific one. */
 const DEFAULT_ENGINE = "raft";
 
 const { values } = parseArgs({
@@ -44,7 +45,10 @@ const timeoutMs = 1_000 * parseInteger("timeout", values.timeout, 1);
 const targetFor = (mutant: Mutant): Target =>
   targetOf(mutant, values.engine ?? DEFAULT_ENGINE, { level, wild: values.wild });
 
-/** Whole members take longest: when the last hunts are under way, no process should have a long one before it alone. */
+/**
+ * Cluster runs take longest, so they start first. Otherwise one process could be left with a long run while the others
+ * are idle.
+ */
 const order: readonly Level[] = ["cluster", "protocol", "engine"];
 const rankOf = (mutant: Mutant): number => order.indexOf(targetFor(mutant).level);
 
@@ -69,7 +73,7 @@ async function runMutants(chosen: readonly Mutant[]): Promise<number> {
     }
   });
   controls.stop();
-  // As in the catalogue, not as they ended.
+  // Report in catalogue order instead of completion order.
   results.sort((a, b) => chosen.indexOf(a.mutant) - chosen.indexOf(b.mutant));
   const escaped = results.filter(({ detection }) => detection === null).map(({ mutant }) => mutant.name);
   const seconds = Math.round((performance.now() - started) / 1_000);
@@ -84,7 +88,7 @@ async function runMutants(chosen: readonly Mutant[]): Promise<number> {
   return unmeasured.length > 0 ? 2 : escaped.length > 0 ? 1 : 0;
 }
 
-/** The sound program wherever one of these defects is hunted. */
+/** Runs the unmodified code on every target that these mutants use. */
 async function runControl(chosen: readonly Mutant[]): Promise<number> {
   const targets = new Map(chosen.map(targetFor).map((target) => [JSON.stringify(target), target]));
   const waiting = [...targets.values()];

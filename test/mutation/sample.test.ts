@@ -1,6 +1,6 @@
 /**
- * A quick defect of each room and of each protocol is hunted by `npm test`, so that the hunt itself goes on working;
- * `npm run test:mutation` is all of them.
+ * `npm test` runs one quickly detected mutant of each module and each protocol, to check that the detection itself
+ * still works. `npm run test:mutation` runs all mutants.
  */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
@@ -26,16 +26,16 @@ const sample = [
   "three-phase-classic-termination-simulated",
   "id-not-compared",
 ] as const;
-/** Nobody said what is wrong. */
+/** Failure types that do not identify a violated property. */
 const UNSPECIFIC_FAILURES = ["no exception", "the process died", "timed out"];
 const TIMEOUT_MS = 60_000;
 
-describe("a sample of the zoo", () => {
+describe("a sample of the mutants", () => {
   const controls = new Controls(TIMEOUT_MS);
   after(() => controls.stop());
 
   for (const name of sample) {
-    it(`${name} is caught`, { timeout: 3 * TIMEOUT_MS }, async () => {
+    it(`${name} is detected`, { timeout: 3 * TIMEOUT_MS }, async () => {
       const mutant = mutants.find((candidate) => candidate.name === name);
       assert.ok(mutant !== undefined, `there is no mutant ${name} in test/mutation/catalogue.ts`);
       const options = { target: targetOf(mutant, "raft"), seeds: 60, rateSeeds: 0, timeoutMs: TIMEOUT_MS };

@@ -1,6 +1,6 @@
 /**
- * A child process that runs seeds with a defect in it. It may hang, or die: both are finds, and the next seed gets a
- * new process.
+ * A child process that runs seeds with a mutant applied. A hang or a crash counts as a failure of the seed, and the
+ * next seed gets a new process.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -17,42 +17,42 @@ export interface Failure {
 export interface SeedRequest {
   readonly seed: number;
   readonly profile: Target["profile"];
-  /** Name of the engine, as in `src/server/consensus/engines.ts`. */
+  /** The engine's name in `src/server/consensus/engines.ts`. */
   readonly engine: string;
 }
 
 export interface SeedResponse {
   readonly seed: number;
   readonly failure: Failure | null;
-  /** What the process has used of the processor since its start, ms. */
+  /** The CPU time that the process has used since it started, in milliseconds. */
   readonly cpuMs: number;
-  /** Files of the defect that this process never loaded. */
+  /** The mutant's files that the process has not loaded. */
   readonly unpatched: readonly string[];
 }
 
 export interface SeedProcessOptions {
-  /** Null: the program as it is. */
+  /** Null runs the unmodified code. */
   readonly mutant: Mutant | null;
   readonly level: Level;
-  /** Time of the processor for one seed, milliseconds; real time where the system does not tell. */
+  /** The CPU time limit for one seed, in milliseconds. Elapsed time is used where CPU time is unavailable. */
   readonly timeoutMs: number;
 }
 
 const program = fileURLToPath(new URL("seed-runner.ts", import.meta.url));
 const loader = new URL("loader.ts", import.meta.url).href;
-/** Loading the sources takes a second or two; a machine at its limits, a while longer. */
+/** The startup timeout. Loading the sources takes a second or two, but much longer on an overloaded machine. */
 const START_TIMEOUT_MS = 120_000;
-/** Not in the system's temporary directory: others could write there what is then run. */
+/** Node's compile cache. It is not in the system's temporary directory, where other users could plant code in it. */
 const COMPILE_CACHE = fileURLToPath(new URL("../../node_modules/.cache/compile", import.meta.url));
 const timedOut: Failure = { property: "timed out", message: "the seed exceeded the timeout twice" };
-/** Of what a dying process wrote, the end says why. */
+/** The number of trailing stderr characters to keep. The end of the output explains why a process died. */
 const STDERR_TAIL_LENGTH = 2_000;
 
 export class SeedProcess {
   readonly #options: SeedProcessOptions;
   #child: ChildProcess | null = null;
   #stderr = "";
-  /** Of processes that have ended, and of this one at its last answer. */
+  /** The CPU time of earlier child processes, and of the current one as of its last response. */
   #formerCpuMs = 0;
   #cpuMs = 0;
 
@@ -61,17 +61,17 @@ export class SeedProcess {
   }
 
   /**
-   * What is wrong with this seed; null: nothing.
-   * @throws Error if the process cannot be started, or does not run the patched files: nothing was measured then
+   * Runs one seed. Returns its failure, or null if it passed.
+   * @throws Error if the process cannot start or did not load the patched files, so that nothing was measured.
    */
   async run(seed: number, { engine, profile }: Omit<SeedRequest, "seed">): Promise<Failure | null> {
     const request = { seed, engine, profile };
     const failure = await this.#try(request);
-    // A machine at its limits is no find: what hangs, hangs twice.
+    // An overloaded machine can cause a timeout, so retry once. A real hang times out again.
     return failure === timedOut ? await this.#try(request) : failure;
   }
 
-  /** Seconds of the processor that its seeds have taken, and the loading of what they run. */
+  /** The CPU time used so far for loading the sources and running seeds, in seconds. */
   get cpuSeconds(): number {
     return (this.#formerCpuMs + this.#cpuMs) / 1_000;
   }
@@ -111,7 +111,7 @@ export class SeedProcess {
     this.#stderr = "";
     const child = fork(program, [level], {
       execArgv: ["--import", loader],
-      // All run the same sources, but for some lines: what one has compiled others need not.
+      // All child processes run nearly the same sources, so they share a compile cache.
       env: { NODE_COMPILE_CACHE: COMPILE_CACHE, ...process.env, [mutantVariable]: mutant?.name ?? "" },
       stdio: ["ignore", "ignore", "pipe", "ipc"],
     });
@@ -127,10 +127,13 @@ export class SeedProcess {
   }
 }
 
-/** A process that wants the processor gets more of it in any such time, however many there are. */
+/**
+ * A process that uses less CPU time than this during one timeout interval is considered idle. A busy process gets more
+ * even on a loaded machine.
+ */
 const IDLE_MS = 20;
 
-/** The next message of a child, or how it ended instead. */
+/** Waits for the child's next message. `end` is null if one arrived, and otherwise describes the exit or timeout. */
 function nextMessage(child: ChildProcess, timeoutMs: number): Promise<{ message: unknown; end: string | null }> {
   return new Promise((resolve) => {
     const finish = (message: unknown, end: string | null): void => {
@@ -140,7 +143,7 @@ function nextMessage(child: ChildProcess, timeoutMs: number): Promise<{ message:
       resolve({ message, end });
     };
     const onMessage = (message: unknown): void => finish(message, null);
-    // Not "exit": what it wrote last may still be on its way.
+    // Uses "close" instead of "exit", because the child's last output may not have been read yet at exit.
     const onClose = (code: number | null, signal: string | null): void =>
       finish(null, signal === null ? `ended with code ${code}` : `ended by ${signal}`);
     const startCpuMs = cpuMsOf(child.pid);

@@ -1,12 +1,12 @@
 /**
- * The program of a child process: runs the seeds it is asked for, one at a time, with the defect that the loader has
- * put into this process (or with none).
+ * The entry point of a child process. Runs the requested seeds one at a time, with the mutant that the loader has
+ * applied, if any.
  *
- *     parent: { seed: 7, engine: "raft", habitat: "any life" }
- *     child:  { seed: 7, failure: { property, message } | null, unpatched: [] }
+ *     parent: { seed: 7, engine: "raft", profile: "any life" }
+ *     child:  { seed: 7, failure: { property, message } | null, cpuMs, unpatched: [] }
  *
- * What goes wrong while a module is loaded ends the process before it says "ready": that is a fault of the zoo, and
- * never counts as a find.
+ * An error while loading a module ends the process before it sends "ready". That is a bug in the mutation suite, and
+ * never counts as a detection.
  */
 import { SafetyViolation } from "../../src/server/consensus/invariant-checks/violation.ts";
 import { applyEngineProfile, isEngineProfile } from "./engine-fault-profiles.ts";
@@ -17,7 +17,7 @@ import type { SeedRequest, SeedResponse } from "./seed-process.ts";
 type Failure = SeedResponse["failure"];
 type Run = (request: SeedRequest) => Promise<Failure>;
 
-/** Only the level that is asked for is loaded: each must be able to run without the other. */
+/** Loads only the requested level, because each level must be able to run without the others. */
 async function loadLevel(level: Level): Promise<Run> {
   if (level === "engine") {
     const { drawPlan, runSwarm } = await import("../../src/server/consensus/testing/swarm.ts");
@@ -52,7 +52,7 @@ async function loadLevel(level: Level): Promise<Run> {
   };
 }
 
-/** The property is what was violated, not the seed in which it was. */
+/** Converts an exception to a failure. Unwraps the error that names the seed, to report the violated property. */
 function toFailure(thrown: unknown): Failure {
   const error = thrown instanceof Error && thrown.cause instanceof Error ? thrown.cause : thrown;
   if (error instanceof SafetyViolation) return { property: error.property, message: error.message };

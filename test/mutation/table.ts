@@ -1,9 +1,9 @@
-/** What the hunts came to, for people. */
+/** Formats the results of the mutation suite for the terminal. */
 
 import type { MutantResult } from "./detect.ts";
 import { describeTarget } from "./target.ts";
 
-/** A line about one hunt, for when it is over. */
+/** Returns the progress line that is printed when a mutant has finished. */
 export function describeResult({ mutant, detection, controlFailures, seconds }: MutantResult): string {
   const also = controlFailures.length === 0 ? "" : ` (fails without it, too: seeds ${controlFailures.join(", ")})`;
   if (detection === null) return `${mutant.name} escaped in ${seconds.toFixed(0)} s${also}`;
@@ -11,7 +11,10 @@ export function describeResult({ mutant, detection, controlFailures, seconds }: 
   return `${mutant.name} caught by "${detection.failure.property}" in seed ${detection.seed}, after ${detection.seconds.toFixed(1)} s: ${firstLine.slice(0, 160)}${also}`;
 }
 
-/** All of them: defect, engine, where, caught by, after how many seeds, seconds, and in how many of the next, if that was asked. */
+/**
+ * Formats the results table: mutant, engine, target, violated property, seeds needed, CPU seconds and, if `rateSeeds`
+ * is set, the number of following seeds that also failed.
+ */
 export function table(results: readonly MutantResult[], rateSeeds: number): string {
   const head = [
     "mutant",

@@ -1,4 +1,4 @@
-/** Where a defect is hunted: what a seed stands for there. */
+/** The simulation level, fault profile and engine with which a mutant is run. */
 
 import { type EngineProfileName, isEngineProfile } from "./engine-fault-profiles.ts";
 import type { ProfileName } from "./fault-profiles.ts";
@@ -7,18 +7,18 @@ import { type Level, levelOf, type Mutant } from "./mutant.ts";
 export interface Target {
   readonly level: Level;
   readonly profile: ProfileName | EngineProfileName;
-  /** Name in `src/server/consensus/engines.ts`. */
+  /** The engine's name in `src/server/consensus/engines.ts`. */
   readonly engine: string;
 }
 
 export interface TargetOptions {
-  /** Absent: where the defect shows soonest. */
+  /** Default: the level that detects the mutant most cheaply. */
   readonly level?: Level | null;
-  /** Plans as they are drawn, whatever habitat the defect has. */
+  /** If true, ignores the mutant's fault profile and runs the seeds' plans unmodified. */
   readonly wild?: boolean;
 }
 
-/** @param anyEngine what runs for a defect that any protocol shows. */
+/** @param anyEngine The engine to use if the mutant does not need a specific one. */
 export function targetOf(
   mutant: Mutant,
   anyEngine: string,

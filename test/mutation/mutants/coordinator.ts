@@ -1,4 +1,4 @@
-/** Transactions over several places as programs run them, and sagas: decisions, take-overs, locks, compensations. */
+/** Mutants of the client's distributed transactions and sagas: decisions, takeovers, locks and compensations. */
 
 import type { ProfileName } from "../fault-profiles.ts";
 import type { Mutant, Patch } from "../mutant.ts";
@@ -27,7 +27,10 @@ function mutant(
   return { name, module: "transactions", description, source, engine: "any", profile, patches };
 }
 
-/** One safety and one liveness defect of the three-phase state machines, planted under the production client as well. */
+/**
+ * One safety mutant and one liveness mutant of the three-phase state machines, which are also run through the
+ * production client.
+ */
 const simulatedThreePhase = threePhase
   .filter(({ name }) => name === "three-phase-classic-termination" || name === "three-phase-needs-all")
   .map((original): Mutant => ({ ...original, name: `${original.name}-simulated`, profile: "three-phase" }));

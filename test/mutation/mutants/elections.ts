@@ -1,4 +1,4 @@
-/** Who leads: votes, epochs, pre-votes, handing over. */
+/** Mutants of Raft's leader election: votes, epochs, pre-votes and leadership transfer. */
 import type { Mutant } from "../mutant.ts";
 
 const election = "src/server/consensus/raft/election.ts";

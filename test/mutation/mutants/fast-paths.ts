@@ -1,4 +1,4 @@
-/** Optimizations that only a busy cluster uses: each defect is harmless until its optimization is active. */
+/** Mutants of optimizations that only a busy cluster uses. Each is harmless until its optimization is active. */
 import type { Mutant } from "../mutant.ts";
 
 const chain = "src/server/persistence/segment-chain.ts";

@@ -1,4 +1,4 @@
-/** What the log means: revisions, versions, transactions, compaction, snapshots of the keyspace. */
+/** Mutants of the state machine: revisions, versions, transactions, compaction and keyspace snapshots. */
 import type { Mutant } from "../mutant.ts";
 
 const mvcc = "src/server/state-machine/mvcc.ts";

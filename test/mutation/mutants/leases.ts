@@ -1,4 +1,4 @@
-/** Leases: what hangs on them, and who may say that their time is over. */
+/** Mutants of leases: key attachment, renewal and expiry. */
 import type { Mutant } from "../mutant.ts";
 
 const leasing = "src/server/replica/leasing.ts";
@@ -49,7 +49,7 @@ export const leases: readonly Mutant[] = [
     profile: "leases",
     patches: [
       {
-        // So that leases of seconds have checkpoints, as those of minutes have.
+        // Shortens the interval, so that the simulator's leases of a few seconds are checkpointed too.
         file: lessor,
         text: "options.checkpointIntervalMs ?? 300_000;",
         replacement: "options.checkpointIntervalMs ?? 400;",

@@ -1,4 +1,4 @@
-/** Who counts: quorums, learners, changes of membership. */
+/** Mutants of quorums, learners and membership changes. */
 import type { Mutant } from "../mutant.ts";
 
 const membershipFile = "src/server/consensus/membership.ts";

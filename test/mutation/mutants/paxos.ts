@@ -1,4 +1,4 @@
-/** Multi-Paxos: ballots, promises, acceptances, and what a new leader makes of them. */
+/** Mutants of Multi-Paxos: ballots, promises, acceptances and a new leader's choice of values. */
 import type { Mutant } from "../mutant.ts";
 
 const proposer = "src/server/consensus/paxos/proposer.ts";
@@ -10,7 +10,7 @@ const candidacy = "src/server/consensus/paxos/candidacy.ts";
 
 const HIGHEST_ROUND = "      if (best === null || slot.round > best.round) best = slot;";
 
-/** What a promise is worth: phase 1. */
+/** Mutants of phase 1 (prepare and promise). */
 const promises: readonly Mutant[] = [
   {
     name: "promise-before-durable",
@@ -182,7 +182,7 @@ const promises: readonly Mutant[] = [
   },
 ];
 
-/** What a new leader proposes for open slots. */
+/** Mutants of a new leader's choice of values for undecided slots. */
 const choices: readonly Mutant[] = [
   {
     name: "lowest-ballot-chosen",
@@ -247,7 +247,7 @@ const choices: readonly Mutant[] = [
   },
 ];
 
-/** What an acceptance is worth: phase 2. */
+/** Mutants of phase 2 (accept and accepted). */
 const acceptances: readonly Mutant[] = [
   {
     name: "acceptance-before-durable",
@@ -447,7 +447,7 @@ const acceptances: readonly Mutant[] = [
   },
 ];
 
-/** Changes of membership. */
+/** Mutants of membership changes. */
 const memberships: readonly Mutant[] = [
   {
     name: "no-phase-1-with-new-members",

@@ -1,4 +1,4 @@
-/** Linearizable reads: read indexes and the leader's lease. */
+/** Mutants of linearizable reads: read indexes and the leader's lease. */
 import type { Mutant } from "../mutant.ts";
 
 const readsFile = "src/server/consensus/common/reads.ts";

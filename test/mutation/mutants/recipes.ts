@@ -1,4 +1,7 @@
-/** Locks, counters and the like: who holds, who is next, what counts once. */
+/**
+ * Mutants of the coordination recipes, such as locks and counters: mutual exclusion, queue order and exactly-once
+ * updates.
+ */
 import type { Mutant } from "../mutant.ts";
 
 const withSession = "src/client/coordination/with-session.ts";

@@ -1,4 +1,4 @@
-/** Recovery and offline repair after damage to a majority. */
+/** Mutants of recovery, and of offline repair after damage to a majority of the members. */
 import type { Mutant } from "../mutant.ts";
 
 const chain = "src/server/persistence/segment-chain.ts";

@@ -1,4 +1,4 @@
-/** Where effects are carried out: sending, applying, answering, snapshots on their way. */
+/** Mutants of the replica: sending messages, applying entries, responding to clients and transferring snapshots. */
 import type { Mutant } from "../mutant.ts";
 
 const proposer = "src/server/replica/proposer.ts";

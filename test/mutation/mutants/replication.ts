@@ -1,4 +1,4 @@
-/** The log: appending, acknowledging, committing, catching up. */
+/** Mutants of Raft's log replication: appending, acknowledging, committing and catching up. */
 import type { Mutant } from "../mutant.ts";
 
 const replicationFile = "src/server/consensus/raft/replication.ts";
@@ -206,7 +206,10 @@ export const replication: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/raft/heartbeat.ts",
-        text: "  p.paused = false;\n  // Whatever was on its way may be lost. An empty message finds out, even when the window is full.\n  if (p.state",
+        text:
+          "  p.paused = false;\n" +
+          "  // Appends in flight may have been lost. An empty append detects that, even when the window is full.\n" +
+          "  if (p.state",
         replacement: "  if (p.paused) return true;\n  if (p.state",
       },
     ],

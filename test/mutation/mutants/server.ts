@@ -1,4 +1,4 @@
-/** The gRPC services: what clients are told. */
+/** Mutants of the gRPC services, which change the responses that clients receive. */
 import type { Mutant } from "../mutant.ts";
 
 const watch = "src/server/member/services/watch.ts";

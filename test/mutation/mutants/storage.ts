@@ -1,4 +1,4 @@
-/** What survives a crash: log segments, engine state, snapshots. */
+/** Mutants of persistence and crash recovery: log segments, engine state and snapshots. */
 import type { Mutant } from "../mutant.ts";
 
 const chain = "src/server/persistence/segment-chain.ts";

@@ -1,4 +1,4 @@
-/** Defects in the state machines of three-phase commit. The exhaustive check detects them. */
+/** Mutants of the three-phase commit state machines. The exhaustive check detects them. */
 import type { Mutant, Patch } from "../mutant.ts";
 
 const run = "src/client/transactions/protocol/three-phase/run.ts";

@@ -1,4 +1,4 @@
-/** Commit protocols: what is promised, decided, remembered, and in which epoch. */
+/** Mutants of the two-phase commit state machines: votes, decisions, logging and epochs. */
 import type { Mutant } from "../mutant.ts";
 
 const coordinator2 = "src/client/transactions/protocol/two-phase/coordinator.ts";

@@ -1,4 +1,4 @@
-/** Links between members. */
+/** Mutants of the links between members. */
 import type { Mutant } from "../mutant.ts";
 
 const link = "src/server/peers/link.ts";

@@ -1,4 +1,7 @@
-/** Watchers in the keyspace: every change from their revision on, once, in order. */
+/**
+ * Mutants of the keyspace's watchers, which must receive every change from their start revision exactly once and in
+ * order.
+ */
 import type { Mutant } from "../mutant.ts";
 
 const hub = "src/server/state-machine/watch-hub.ts";

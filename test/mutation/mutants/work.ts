@@ -1,4 +1,4 @@
-/** Queues, tasks and schedules: who may say what of a message, what is written together, in which order. */
+/** Mutants of queues, tasks and schedules: message ownership, atomic writes and ordering. */
 import type { Mutant } from "../mutant.ts";
 
 const claim = "src/client/work/queue/claim.ts";
@@ -79,7 +79,7 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: sender,
-        // biome-ignore lint/suspicious/noTemplateCurlyInString: it is what stands in the file
+        // biome-ignore lint/suspicious/noTemplateCurlyInString: this is the file's source text
         text: "    compare: [isAbsent(`${line}${place}`, end)],",
         replacement: "    compare: [],",
       },

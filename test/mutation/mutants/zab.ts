@@ -1,4 +1,4 @@
-/** Zab's own: epochs accepted and adopted, histories brought together, sessions, the end of an epoch. */
+/** Mutants specific to Zab: accepting and adopting epochs, synchronizing histories, sessions and epoch rollover. */
 import type { Mutant } from "../mutant.ts";
 
 const directory = "src/server/consensus/zab";
