@@ -25,10 +25,10 @@ const history = { epoch: 2, last: position };
 const FIELDS = {
   ...all(["incarnation", "toIncarnation", "priority", "session", "token", "counter", "expect", "beat", "reply"], 1),
   ...all(["prevEpoch", "lastEpoch", "hintEpoch", "commitEpoch", "phase2", "parts", "sentAt", "promiseMs"], 2),
-  ...all(["epoch", "round", "proposedEpoch", "asked"], 3),
+  ...all(["epoch", "round", "proposedEpoch", "requestedRound"], 3),
   ...all(["index", "prevIndex", "lastIndex", "hintIndex", "commitIndex", "commit", "decided", "held"], 4),
   ...all(["first", "from", "resumes"], 5),
-  ...all(["ok", "granted", "answer", "trusted", "settled", "counts", "adopted", "leads"], true),
+  ...all(["ok", "granted", "wantsResponse", "trusted", "settled", "counts", "adopted", "leads"], true),
   ...all(["untrusted", "stalled", "transfer", "refuses", "newLeader"], false),
   part: 1,
   entries,

@@ -161,8 +161,8 @@ export const replication: readonly Mutant[] = [
       },
       {
         file: snapshotFile,
-        text: "  if (s.log.contains(snapshot)) {\n    // All entries",
-        replacement: "  if (s.log.lastIndex === snapshot.index && s.log.contains(snapshot)) {\n    // All entries",
+        text: "  if (s.log.contains(snapshot)) {\n    // The log already",
+        replacement: "  if (s.log.lastIndex === snapshot.index && s.log.contains(snapshot)) {\n    // The log already",
       },
     ],
   },

@@ -31,8 +31,8 @@ export const storage: readonly Mutant[] = [
     patches: [
       {
         file: chain,
-        text: "    try {\n      await disk.syncDirectory(directory);\n    } catch (error) {\n      // The name is there,",
-        replacement: "    try {\n      await disk.list(directory);\n    } catch (error) {\n      // The name is there,",
+        text: "    try {\n      await disk.syncDirectory(directory);\n    } catch (error) {\n      // The rename",
+        replacement: "    try {\n      await disk.list(directory);\n    } catch (error) {\n      // The rename",
       },
     ],
   },

@@ -39,8 +39,8 @@ export const watches: readonly Mutant[] = [
     patches: [
       {
         file: hub,
-        text: "      this.#end(watcher);\n      watcher.sink.compacted(watcher, compactRevision);\n    }\n  }\n\n  /** After a snapshot",
-        replacement: "      watcher.ownNextRevision = compactRevision;\n    }\n  }\n\n  /** After a snapshot",
+        text: "      this.#end(watcher);\n      watcher.sink.compacted(watcher, compactRevision);\n    }\n  }\n\n  /**",
+        replacement: "      watcher.ownNextRevision = compactRevision;\n    }\n  }\n\n  /**",
       },
     ],
   },
