@@ -89,7 +89,7 @@ test("importing the library loads none of Node's slow modules", () => {
   const loaded = app.run(node, ["loaded.cjs"]).split(",");
   const isLoaded = (name) => loaded.includes(`NativeModule ${name}`);
   assert.ok(isLoaded("fs"));
-  assert.deepEqual([...ON_FIRST_CALL, "stream", "v8", "worker_threads"].filter(isLoaded), []);
+  assert.deepEqual([...ON_FIRST_CALL, "perf_hooks", "stream", "v8", "worker_threads"].filter(isLoaded), []);
 });
 
 for (const [version, path] of [

@@ -1,6 +1,6 @@
 // Bundles src/ into a few files, because Node's start-up time grows with the number of modules that it loads.
 // Rolldown keeps class and function names without a run-time cost. The files are not minified, so stack traces stay readable.
-import { existsSync } from "node:fs";
+import { existsSync, realpathSync } from "node:fs";
 import { join, sep } from "node:path";
 import { buildApp } from "../../src/dashboard/build-app.ts";
 import { cliFileUrls, inlineDashboard, inlineWorker, usesBuiltVersion } from "./file-locations.mjs";
@@ -28,6 +28,11 @@ const USE_CASES = {
   placement: ["ring", "rendezvous", "jump", "balance/balancer"].map((name) => `client/placement/${name}`),
   server: ["server/member/member"],
 };
+
+/** The client reaches these only through the library's index and never calls them, so they get a separate chunk. */
+const PROTOBUF_JSON = ["from-json", "to-json"].map((name) =>
+  realpathSync(join(root, "node_modules/@bufbuild/protobuf/dist/esm", `${name}.js`)),
+);
 
 /** Runs first in each library file. It tests features because other runtimes report old Node versions. */
 const NODE_CHECK = `if (globalThis.process?.versions?.node && !(Promise.withResolvers && process.getBuiltinModule))
@@ -83,6 +88,7 @@ function chunked(format, dir) {
   const name = (id, graph) => {
     // A CommonJS entry that shares a chunk would export all internals of that chunk.
     if (format === "cjs" && graph.getModuleInfo(id).isEntry) return null;
+    if (PROTOBUF_JSON.includes(id)) return "protobuf-json";
     useCases ??= Object.entries(USE_CASES).map(([label, entries]) => ({ label, ids: imported(entries, graph) }));
     const labels = useCases.filter(({ ids }) => ids.has(id)).map(({ label }) => label);
     if (labels.length === 0) return null;

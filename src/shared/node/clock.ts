@@ -1,10 +1,13 @@
-import { performance } from "node:perf_hooks";
+import type * as PerfHooks from "node:perf_hooks";
 import type { Clock, Scheduled } from "../../environment.ts";
 import { MAX_TIMER_MS } from "../arguments/times.ts";
 
+/** Loaded on first use, to keep importing the package cheap. */
+let perfHooks: typeof PerfHooks | undefined;
+
 /** The system clock. A timer keeps the process alive only if `held` is true. */
 export const nodeClock: Clock = {
-  now: () => performance.now(),
+  now: () => (perfHooks ??= process.getBuiltinModule("node:perf_hooks")).performance.now(),
   wallClock: () => Date.now(),
   after(delayMs: number, run: () => void, held = false): Scheduled {
     if (delayMs > MAX_TIMER_MS) return afterLong(delayMs, run, held);

@@ -1,5 +1,4 @@
 /** Loads optional peer dependencies. Names stay in variables, so that bundlers do not need the packages. */
-import { createRequire } from "node:module";
 import { join } from "node:path";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 
@@ -34,6 +33,7 @@ async function load(specifier: string): Promise<unknown> {
     const loaded = (await import(/* webpackIgnore: true */ /* @vite-ignore */ specifier)) as { default?: unknown };
     return loaded.default ?? loaded;
   } catch (error) {
+    const { createRequire } = process.getBuiltinModule("node:module");
     // jest runs the CommonJS build in a context that has no import().
     if (codeOf(error).startsWith("ERR_VM_DYNAMIC_IMPORT")) return createRequire(__filename)(specifier) as unknown;
     if (fallbackDirectory === null || !isMissing(error)) throw error;
