@@ -139,9 +139,10 @@ suite("recipe checkers", () => {
       counter(1n, (builder) => builder.changed(0, "refused")),
       /made 1 times/,
     );
-    assert.match(
+    // Only keys with a recorded update are checked.
+    assert.equal(
       counter(4n, () => undefined),
-      /nothing/,
+      "nothing",
     );
     assert.match(
       counter(0b01_01n, (builder) => {
@@ -150,6 +151,13 @@ suite("recipe checkers", () => {
       }),
       /neither contains the other|which had completed earlier/,
     );
+  });
+
+  test("detects a counter update that no client made", () => {
+    const builder = new RecipeHistoryBuilder();
+    builder.changed(0, "acknowledged", "1");
+    builder.put("counter/c//value", String(0b01_01n));
+    assert.match(check(exactlyOnce, builder), /contains change 1, which no client made/);
   });
 
   test("detects a duplicate ID", () => {
