@@ -1,7 +1,7 @@
 /** Queues, tasks and schedules on simulated clusters of every engine, with fixed seeds. */
 import { test } from "node:test";
 import { engines } from "../../src/server/consensus/engines.ts";
-import { HANDOFF_MARK } from "../../src/simulator/cluster/work/handoffs.ts";
+import { HANDOFF_COUNTER } from "../../src/simulator/cluster/work/handoffs.ts";
 import { assertReached, simulate } from "./simulate.ts";
 
 /** Number of seeds per engine; `QUORATE_TEST_WORK_SEEDS` overrides it. */
@@ -26,6 +26,6 @@ for (const engine of engines.keys()) {
   test(`no work is lost on ${engine}, in a fixed batch of seeds that reaches direct handoffs`, () => {
     const seeds = wanted || FIXED;
     const report = simulate("--work", "--engine", engine, "--seed", "1", "--seeds", String(seeds));
-    if (seeds >= FIXED) assertReached(report, [HANDOFF_MARK]);
+    if (seeds >= FIXED) assertReached(report, [HANDOFF_COUNTER]);
   });
 }

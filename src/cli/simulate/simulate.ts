@@ -70,12 +70,12 @@ function progressBar(count: number, totals: Totals, terminal: Terminal, startedA
 }
 
 function report(totals: Totals, realMs: number, terminal: Terminal): void {
-  const { seeds, virtualMs, busyMs, calls, answered, entries, events, failures } = totals;
+  const { seeds, virtualMs, busyMs, calls, succeeded, entries, events, failures } = totals;
   const hours = virtualMs / 3_600_000;
   const lines = [
     `${seeds} run${seeds === 1 ? "" : "s"}, ${failures.length} failed; ${(seeds / (realMs / 1_000)).toFixed(1)} runs/s`,
     `${hours.toFixed(2)} virtual hours in ${(realMs / 1_000).toFixed(1)} s: ${(virtualMs / busyMs).toFixed(0)}x real time per thread`,
-    `${calls} client requests, ${answered} answered; ${entries} entries committed; ${events} events`,
+    `${calls} client requests, ${succeeded} answered; ${entries} entries committed; ${events} events`,
   ];
   terminal.out(`${lines.join("\n")}\n`);
   const faults = [...totals.faults].sort(([a], [b]) => (a < b ? -1 : 1));
@@ -87,9 +87,9 @@ function report(totals: Totals, realMs: number, terminal: Terminal): void {
       )}`,
     );
   }
-  const marks = [...totals.marks].sort(([a], [b]) => (a < b ? -1 : 1));
-  const reached = marks.filter(([, count]) => count > 0);
-  const never = marks.filter(([, count]) => count === 0).map(([name]) => name);
+  const coverage = [...totals.coverage].sort(([a], [b]) => (a < b ? -1 : 1));
+  const reached = coverage.filter(([, count]) => count > 0);
+  const never = coverage.filter(([, count]) => count === 0).map(([name]) => name);
   terminal.out(
     `\nrare paths\n${table(
       ["PATH", "TIMES"],

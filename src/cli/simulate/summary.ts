@@ -10,16 +10,16 @@ export interface SeedSummary {
   readonly realMs: number;
   readonly events: number;
   readonly calls: number;
-  readonly answered: number;
+  readonly succeeded: number;
   readonly entries: number;
   readonly faults: ReadonlyMap<string, number>;
-  readonly marks: ReadonlyMap<string, number>;
+  readonly coverage: ReadonlyMap<string, number>;
 }
 
 export function summarise(result: SeedResult, realMs: number): SeedSummary {
-  const { seed, failure, traceHash, virtualMs, events, calls, answered, entries, faults, marks, plan } = result;
+  const { seed, failure, traceHash, virtualMs, events, calls, succeeded, entries, faults, coverage, plan } = result;
   const { members } = plan.cluster;
-  return { seed, failure, traceHash, members, virtualMs, realMs, events, calls, answered, entries, faults, marks };
+  return { seed, failure, traceHash, members, virtualMs, realMs, events, calls, succeeded, entries, faults, coverage };
 }
 
 /** The sum of many runs. */
@@ -30,11 +30,11 @@ export class Totals {
   busyMs = 0;
   events = 0;
   calls = 0;
-  answered = 0;
+  succeeded = 0;
   entries = 0;
   readonly failures: SeedSummary[] = [];
   readonly faults: Map<string, number> = new Map();
-  readonly marks: Map<string, number> = new Map();
+  readonly coverage: Map<string, number> = new Map();
 
   add(summary: SeedSummary): void {
     this.seeds++;
@@ -42,10 +42,10 @@ export class Totals {
     this.busyMs += summary.realMs;
     this.events += summary.events;
     this.calls += summary.calls;
-    this.answered += summary.answered;
+    this.succeeded += summary.succeeded;
     this.entries += summary.entries;
     if (summary.failure !== null) this.failures.push(summary);
     for (const [kind, count] of summary.faults) this.faults.set(kind, (this.faults.get(kind) ?? 0) + count);
-    for (const [name, count] of summary.marks) this.marks.set(name, (this.marks.get(name) ?? 0) + count);
+    for (const [name, count] of summary.coverage) this.coverage.set(name, (this.coverage.get(name) ?? 0) + count);
   }
 }

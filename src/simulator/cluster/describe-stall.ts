@@ -4,7 +4,7 @@ import type { WorldMember } from "./world/member.ts";
 import type { World } from "./world/world.ts";
 
 export function describeStall(world: World): string[] {
-  const { truth: reference } = world.observer;
+  const { reference } = world.observer;
   const leader = world.leader?.name ?? "no member";
   return [
     `committed up to ${reference.index}, revision ${reference.keyspace.revision}; ${leader} leads`,

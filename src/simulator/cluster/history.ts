@@ -50,7 +50,7 @@ export type ClientResult =
 
 export type Outcome =
   /** The call succeeded. `revision` comes from the response header. */
-  | { readonly type: "answered"; readonly revision: number; readonly result: ClientResult }
+  | { readonly type: "succeeded"; readonly revision: number; readonly result: ClientResult }
   /** The call failed with an error that guarantees that it had no effect. `code` is the gRPC status. */
   | { readonly type: "refused"; readonly code: number; readonly message: string }
   /** The call timed out, was abandoned or lost its connection. It may have taken effect, and may still do so. */
@@ -80,19 +80,19 @@ export interface Call {
 /** A message that a client received on a watch. */
 export type WatchMessage =
   /** In every message type, `revision` comes from the response header. */
-  | { readonly type: "created"; readonly moment: EventTime; readonly revision: number }
+  | { readonly type: "created"; readonly timestamp: EventTime; readonly revision: number }
   | {
       readonly type: "events";
-      readonly moment: EventTime;
+      readonly timestamp: EventTime;
       readonly revision: number;
       /** True if the next message continues this one with more events of the same revisions. */
       readonly fragment: boolean;
       readonly events: readonly WatchEvent[];
     }
-  | { readonly type: "progress"; readonly moment: EventTime; readonly revision: number }
+  | { readonly type: "progress"; readonly timestamp: EventTime; readonly revision: number }
   | {
       readonly type: "canceled";
-      readonly moment: EventTime;
+      readonly timestamp: EventTime;
       readonly revision: number;
       readonly compactRevision: number;
       readonly reason: string;
@@ -120,7 +120,7 @@ export interface GuardedWrite {
   readonly client: number;
   /** The fencing token, which is the create revision of the lock key. */
   readonly fence: number;
-  readonly moment: EventTime;
+  readonly timestamp: EventTime;
   readonly accepted: boolean;
 }
 

@@ -115,7 +115,8 @@ export class Liveness {
         world.isInCluster(member) && member.state !== "refusing" && !this.#nemesis.damageBudget.isDamaged(member),
     );
     // No membership is committed yet, so all initial members are required.
-    if (world.observer.truth.index === 0) return candidates.length === world.plan.cluster.members ? candidates : null;
+    if (world.observer.reference.index === 0)
+      return candidates.length === world.plan.cluster.members ? candidates : null;
     const memberships = this.#memberships(candidates);
     const isQuorum = (members: readonly WorldMember[]): boolean => {
       const ids = new Set<MemberId>(members.map(({ id }) => id));
@@ -133,7 +134,7 @@ export class Liveness {
 
   /** Returns the committed membership and those that `members` know of, which may be uncommitted. */
   #memberships(members: readonly WorldMember[]): Membership[] {
-    const { properties, truth: reference } = this.#world.observer;
+    const { properties, reference } = this.#world.observer;
     const known = [reference.membership];
     for (const { id } of members) {
       const observed = properties.members.get(id);
@@ -173,7 +174,7 @@ export class Liveness {
    */
   #stopUnjoinedMembers(): void {
     const world = this.#world;
-    const { keyspace } = world.observer.truth;
+    const { keyspace } = world.observer.reference;
     const memberships = this.#memberships(world.members.filter((member) => world.isInCluster(member)));
     for (const member of world.members) {
       if (member.state === "removed" || member.state === "refusing") continue;
@@ -206,8 +207,8 @@ export class Liveness {
     );
     const attempt = (): void => {
       caller.call(request(caller.recorder.nextId), (outcome) => {
-        probe.status = outcome.type === "answered" ? "answered" : outcome.message;
-        probe.done = outcome.type === "answered" || member.state === "removed" || EXPECTED_ERRORS.test(probe.status);
+        probe.status = outcome.type === "succeeded" ? "succeeded" : outcome.message;
+        probe.done = outcome.type === "succeeded" || member.state === "removed" || EXPECTED_ERRORS.test(probe.status);
         if (!probe.done) world.later(PROBE_RETRY_MS, attempt);
       });
     };
@@ -217,7 +218,7 @@ export class Liveness {
 
   /** Describes each watcher that has no watch or has not yet received all its events. */
   #describeLaggingWatchers(): string[] {
-    const { changes } = this.#world.observer.truth;
+    const { changes } = this.#world.observer.reference;
     return this.#workload.watchers.flatMap(({ progress }, at) => {
       if (progress === null) return [`watcher ${at} has no watch`];
       const { watch, revision } = progress;
@@ -232,7 +233,7 @@ export class Liveness {
    * reference state.
    */
   #hasConverged(): boolean {
-    const { truth: reference } = this.#world.observer;
+    const { reference } = this.#world.observer;
     if (reference.index === 0) return false;
     for (const member of this.#world.members) {
       if (!this.#world.isInCluster(member) || member.state === "refusing") continue;

@@ -29,7 +29,7 @@ async function changePeerUrl(world: World, member: WorldMember): Promise<void> {
 }
 
 function isCaughtUp(world: World, member: WorldMember): boolean {
-  return member.serving && member.replica?.status().engine.applied === world.observer.truth.index;
+  return member.serving && member.replica?.status().engine.applied === world.observer.reference.index;
 }
 
 async function until(world: World, condition: () => boolean): Promise<void> {

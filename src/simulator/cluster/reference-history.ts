@@ -37,18 +37,18 @@ export class ReferenceHistoryRecorder implements ReferenceHistory {
    * Applies a committed entry. The caller must pass each entry exactly once and in order, skipping those that another
    * member has already reported.
    */
-  applyCommitted(entry: Entry, moment: EventTime): void {
+  applyCommitted(entry: Entry, timestamp: EventTime): void {
     if (entry.kind === EntryKind.membership) {
       const { context, membership } = decodeMembershipEntry(entry.data);
       this.membership = membership;
       if (context.length > 0) this.keyspace.applyMembership(context);
     } else if (entry.kind === EntryKind.command) {
-      for (const command of decodeBatch(entry.data).commands) this.#apply(command, entry.index, moment);
+      for (const command of decodeBatch(entry.data).commands) this.#apply(command, entry.index, timestamp);
     }
     this.#fingerprints.push(fingerprintOf(this.keyspace));
   }
 
-  #apply(bytes: Uint8Array, index: number, moment: EventTime): void {
+  #apply(bytes: Uint8Array, index: number, timestamp: EventTime): void {
     const before = this.keyspace.revision;
     const result = this.keyspace.apply(bytes);
     if (result.type === "error") return;
@@ -59,12 +59,12 @@ export class ReferenceHistoryRecorder implements ReferenceHistory {
         revision: this.keyspace.revision,
         events: this.#eventsOf(this.keyspace.revision),
         index,
-        committed: moment,
+        committed: timestamp,
         revokedLease,
       });
     }
-    this.#recordLease(command, moment);
-    if (command.type === "compact") this.compactions.push({ revision: command.revision, committed: moment });
+    this.#recordLease(command, timestamp);
+    if (command.type === "compact") this.compactions.push({ revision: command.revision, committed: timestamp });
   }
 
   #eventsOf(revision: number): WatchEvent[] {
@@ -80,15 +80,15 @@ export class ReferenceHistoryRecorder implements ReferenceHistory {
     return events;
   }
 
-  #recordLease(command: Command, moment: EventTime): void {
+  #recordLease(command: Command, timestamp: EventTime): void {
     if (command.type === "leaseGrant") {
-      const lease = { id: command.id, ttl: command.ttl, granted: moment, revoked: null, revokedRevision: null };
+      const lease = { id: command.id, ttl: command.ttl, granted: timestamp, revoked: null, revokedRevision: null };
       this.leases.push(lease);
       this.#activeLeases.set(command.id, lease);
     } else if (command.type === "leaseRevoke") {
       const lease = this.#activeLeases.get(command.id);
       this.#activeLeases.delete(command.id);
-      if (lease !== undefined) Object.assign(lease, { revoked: moment, revokedRevision: this.keyspace.revision });
+      if (lease !== undefined) Object.assign(lease, { revoked: timestamp, revokedRevision: this.keyspace.revision });
     }
   }
 }

@@ -68,7 +68,7 @@ suite("regressions found by the simulator", () => {
   test("a cluster whose disk hangs during bootstrap finishes bootstrapping once the disk recovers", async () => {
     for (const seed of SEEDS) {
       const result = await run(seed, 600, [{ ...faultDefaults, kind: "hangingDisk", at: 1, forMs: 900, target: 0 }], 1);
-      assertTraceMatches(result, [/healthy from now on: m0/, /truth/, /everything is healthy/]);
+      assertTraceMatches(result, [/healthy from now on: m0/, /reference/, /everything is healthy/]);
     }
   });
 

@@ -29,12 +29,12 @@ export interface SeedResult {
   readonly events: number;
   readonly calls: number;
   /** The number of calls that returned a successful response. */
-  readonly answered: number;
+  readonly succeeded: number;
   readonly entries: number;
   /** The number of faults that started, by kind. */
   readonly faults: ReadonlyMap<string, number>;
   /** The coverage counters: how often each rare path was reached, by name. */
-  readonly marks: ReadonlyMap<string, number>;
+  readonly coverage: ReadonlyMap<string, number>;
 }
 
 export function runSeed(options: SeedOptions): Promise<SeedResult> {
@@ -77,16 +77,16 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
     virtualMs: world.timeline.now,
     events: world.timeline.events,
     calls: calls.length,
-    answered: calls.filter(({ outcome }) => outcome?.type === "answered").length,
-    entries: observer.truth.index,
+    succeeded: calls.filter(({ outcome }) => outcome?.type === "succeeded").length,
+    entries: observer.reference.index,
     faults: new Map([...nemesis.injected, ...(recipes?.nemesis.injected ?? [])]),
-    marks: observer.marks.counts,
+    coverage: observer.coverage.counts,
   };
 }
 
 /** Checks the clients' history against the reference history, and reports the first violation. */
 function checkHistory(world: World): void {
-  const { recorder, truth: reference } = world.observer;
+  const { recorder, reference } = world.observer;
   for (const checker of historyCheckers) {
     const violation = checker.check(recorder, reference);
     if (violation !== null) return world.violated(violation.property, violation.message);

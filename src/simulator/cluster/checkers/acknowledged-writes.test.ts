@@ -95,7 +95,7 @@ describe("acknowledged writes", () => {
           ...h.reference.changes,
           change(3, h.tick().order, version("b", "#2#", 3), version("c", "?", 3)),
         ];
-        h.return(call, { type: "answered", revision: 3, result: DONE });
+        h.return(call, { type: "succeeded", revision: 3, result: DONE });
         return { ...h.reference, changes };
       },
       /revision 3 has another effect in the log/,
@@ -103,7 +103,7 @@ describe("acknowledged writes", () => {
     "a write that was acknowledged before it was committed": [
       (h) => {
         const call = h.invoke(1, put("b", "#2#"));
-        h.return(call, { type: "answered", revision: 3, result: DONE });
+        h.return(call, { type: "succeeded", revision: 3, result: DONE });
         h.store.apply(call.request as ReturnType<typeof put>);
         return { ...h.reference, changes: [...h.reference.changes, change(3, h.tick().order, version("b", "#2#", 3))] };
       },
@@ -117,7 +117,7 @@ describe("acknowledged writes", () => {
       (h) => {
         const call = h.invoke(1, put("a", "#2#", { prevKv: true }));
         h.perform(call);
-        h.return(call, { type: "answered", revision: 3, result: DONE });
+        h.return(call, { type: "succeeded", revision: 3, result: DONE });
         return undefined;
       },
       /on the store of revision 2: wrong previous version: got no "a"/,
@@ -128,7 +128,7 @@ describe("acknowledged writes", () => {
         const changes = [...h.reference.changes, change(3, h.tick().order, version("b", "#2#", 3))];
         const responses = [{ type: "put" as const, revision: 3, result: { prevKv: null } }];
         h.return(call, {
-          type: "answered",
+          type: "succeeded",
           revision: 3,
           result: { type: "txn", result: { succeeded: true, responses } },
         });

@@ -1,6 +1,6 @@
 /** Attributes changes in the log to calls with unknown outcomes. */
 import type { Call, CommittedChange } from "../history.ts";
-import { assign } from "./assignment.ts";
+import { maximumMatching } from "./bipartite-matching.ts";
 import { isKvRequest, isUnknown, visitOps } from "./client-calls.ts";
 import { isInRange } from "./key-range.ts";
 import { isSame } from "./key-values.ts";
@@ -16,7 +16,7 @@ export function attribute(
   calls: readonly Call[],
   store: ReferenceStore,
 ): readonly (Call | null)[] {
-  return assign(changes, calls.filter(isUnknown), (change, call) => couldMake(call, change, store));
+  return maximumMatching(changes, calls.filter(isUnknown), (change, call) => couldMake(call, change, store));
 }
 
 function couldMake({ request, invoked }: Call, change: CommittedChange, store: ReferenceStore): boolean {

@@ -17,16 +17,16 @@ export type KvResult = Extract<ClientResult, { type: "range" | "put" | "deleteRa
 /** A call that returned a response instead of an error. A transaction counts even if its comparisons failed. */
 export interface SuccessfulCall extends Call {
   readonly returned: EventTime;
-  readonly outcome: Extract<Outcome, { type: "answered" }>;
+  readonly outcome: Extract<Outcome, { type: "succeeded" }>;
 }
 
 export interface SuccessfulKvCall extends SuccessfulCall {
   readonly request: KvRequest;
-  readonly outcome: { readonly type: "answered"; readonly revision: number; readonly result: KvResult };
+  readonly outcome: { readonly type: "succeeded"; readonly revision: number; readonly result: KvResult };
 }
 
 export function isSuccessful(call: Call): call is SuccessfulCall {
-  return call.outcome?.type === "answered" && call.returned !== null;
+  return call.outcome?.type === "succeeded" && call.returned !== null;
 }
 
 /** Returns true if the outcome of the call is unknown, which includes a call still in flight when the run ends. */

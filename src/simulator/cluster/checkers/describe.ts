@@ -119,7 +119,7 @@ export function rangeText({ key, rangeEnd }: KeyRange): string {
 function outcomeText(outcome: Outcome | null): string {
   if (outcome === null) return "in flight";
   switch (outcome.type) {
-    case "answered":
+    case "succeeded":
       return `revision ${outcome.revision}${resultText(outcome.result)}`;
     case "refused":
       return `refused with code ${outcome.code}: ${outcome.message}`;

@@ -41,7 +41,7 @@ function execute(request: KvRequest, revision: number, result: ClientResult, vie
     request,
     invoked: { at: 1, order: 1 },
     returned: { at: 2, order: 2 },
-    outcome: { type: "answered", revision, result },
+    outcome: { type: "succeeded", revision, result },
   };
   assert.ok(isSuccessfulKv(call));
   return executeSuccessful(view, call);

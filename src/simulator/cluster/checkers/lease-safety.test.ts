@@ -162,7 +162,7 @@ describe("lease safety", () => {
       (h) => {
         const call = h.invoke(2, { type: "leaseGrant", id: 9n, ttl: 5 });
         h.perform(call);
-        h.return(call, { type: "answered", revision: 4, result: { type: "leaseGrant", ttl: 6 } });
+        h.return(call, { type: "succeeded", revision: 4, result: { type: "leaseGrant", ttl: 6 } });
         return undefined;
       },
       /the lease was granted for 5 s/,

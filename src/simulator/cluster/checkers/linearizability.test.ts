@@ -76,7 +76,7 @@ describe("linearizability: valid histories", () => {
     h.timeOut(unseen);
     h.run(1, put("a", "3"));
     const { outcome } = h.run(1, read("a"));
-    assert.ok(outcome?.type === "answered" && outcome.result.type === "range");
+    assert.ok(outcome?.type === "succeeded" && outcome.result.type === "range");
     assert.equal(outcome.result.result.kvs[0]?.version, 3);
     assert.equal(check(h), "fine");
   });
@@ -155,7 +155,7 @@ describe("linearizability: detects violations", () => {
     "two writes with the same revision": [
       (h) => {
         const [one, two] = [h.invoke(1, put("c", "4")), h.invoke(2, put("d", "5"))];
-        for (const call of [one, two]) h.return(call, { type: "answered", revision: 5, result: PUT_DONE });
+        for (const call of [one, two]) h.return(call, { type: "succeeded", revision: 5, result: PUT_DONE });
       },
       /revision 5 is that of call #4/,
     ],
@@ -262,8 +262,8 @@ describe("linearizability: detects violations", () => {
         h.timeOut(h.invoke(3, txn([], [put("c", "5")])));
         const one = h.invoke(1, read("c"));
         const other = h.invoke(4, read("c"));
-        h.return(one, { type: "answered", revision: 5, result: range([version("c", "4", 5)]) });
-        h.return(other, { type: "answered", revision: 5, result: range([version("c", "5", 5)]) });
+        h.return(one, { type: "succeeded", revision: 5, result: range([version("c", "4", 5)]) });
+        h.return(other, { type: "succeeded", revision: 5, result: range([version("c", "5", 5)]) });
       },
       /contradict each other/,
     ],

@@ -124,11 +124,11 @@ describe("findLinearization", () => {
 });
 
 function randomOperations(random: SeededRandom, count: number): Operation<RegisterCall>[] {
-  const moments = Array.from({ length: 2 * count }, (_, at) => ({ at, by: random.uint32() }))
+  const times = Array.from({ length: 2 * count }, (_, at) => ({ at, by: random.uint32() }))
     .sort((a, b) => a.by - b.by)
     .map(({ at }) => at);
   return Array.from({ length: count }, (_, at) => {
-    const [a = 0, b = 0] = moments.slice(2 * at, 2 * at + 2);
+    const [a = 0, b = 0] = times.slice(2 * at, 2 * at + 2);
     const value = random.below(3);
     const isWrite = random.chance(0.5);
     const call = isWrite ? { write: value, read: null } : { write: null, read: value };

@@ -16,7 +16,7 @@ function acquire(client: number): ReturnType<typeof txn> {
 }
 
 function fenceOf({ outcome }: Call): number {
-  return outcome?.type === "answered" ? outcome.revision : 0;
+  return outcome?.type === "succeeded" ? outcome.revision : 0;
 }
 
 function withLeases(): HistoryBuilder {

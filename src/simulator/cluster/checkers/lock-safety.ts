@@ -50,7 +50,7 @@ function checkGrants({ calls }: History, reference: ReferenceHistory): Violation
  * did not exist. Otherwise returns null.
  */
 function grantedLock({ request, outcome }: Call): ByteString | null {
-  if (request.type !== "txn" || outcome?.type !== "answered") return null;
+  if (request.type !== "txn" || outcome?.type !== "succeeded") return null;
   if (outcome.result.type !== "txn" || !outcome.result.result.succeeded) return null;
   const { compare, success } = request.request;
   for (const op of success) {
@@ -102,7 +102,7 @@ function checkGuardedWrites({ guardedWrites }: History, reference: ReferenceHist
   const byLock = new Map<string, GuardedWrite[]>();
   for (const write of guardedWrites) byLock.set(write.lock, [...(byLock.get(write.lock) ?? []), write]);
   for (const [lock, writes] of byLock) {
-    writes.sort((a, b) => a.moment.order - b.moment.order);
+    writes.sort((a, b) => a.timestamp.order - b.timestamp.order);
     const owners = new Map<number, number>();
     let newest = 0;
     for (const [at, write] of writes.entries()) {
@@ -137,8 +137,8 @@ function checkWrite(
 
 function writeTable(writes: readonly GuardedWrite[]): string[] {
   return alignedTable(
-    writes.map(({ moment, client, fence, accepted }) => [
-      `${moment.at} ms`,
+    writes.map(({ timestamp, client, fence, accepted }) => [
+      `${timestamp.at} ms`,
       `client ${client}`,
       `fence ${fence}`,
       accepted ? "accepted" : "refused",

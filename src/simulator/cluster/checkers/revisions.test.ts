@@ -25,8 +25,8 @@ describe("revisions", () => {
   it("allows read-only calls to share the revision of a change, and concurrent calls to have revisions in any order", () => {
     const h = new HistoryBuilder();
     const [one, two] = [h.invoke(1, put("a", "1")), h.invoke(2, put("b", "2"))];
-    h.return(one, { type: "answered", revision: 3, result: PUT_DONE });
-    h.return(two, { type: "answered", revision: 2, result: PUT_DONE });
+    h.return(one, { type: "succeeded", revision: 3, result: PUT_DONE });
+    h.return(two, { type: "succeeded", revision: 2, result: PUT_DONE });
     h.fakeCall(1, read("a"), 3, NOTHING_FOUND);
     h.fakeCall(1, remove("x"), 3, NOTHING_DELETED);
     h.fakeCall(1, { type: "leaseGrant", id: 1n, ttl: 5 }, 3, { type: "leaseGrant", ttl: 5 });
@@ -36,7 +36,7 @@ describe("revisions", () => {
   it("detects two changes with the same revision", () => {
     const h = new HistoryBuilder();
     const [one, two] = [h.invoke(1, put("a", "1")), h.invoke(2, put("b", "2"))];
-    for (const call of [one, two]) h.return(call, { type: "answered", revision: 2, result: PUT_DONE });
+    for (const call of [one, two]) h.return(call, { type: "succeeded", revision: 2, result: PUT_DONE });
     assert.match(check(h), /^revision 2 was given to two changes, call #1 .* and call #2/);
   });
 

@@ -161,11 +161,11 @@ describe("session guarantees", () => {
         ({ request, outcome }) =>
           request.type === "range" &&
           request.request.serializable &&
-          outcome?.type === "answered" &&
+          outcome?.type === "succeeded" &&
           outcome.revision > 20,
       );
       const call = history.calls[at];
-      if (call?.outcome?.type !== "answered") continue;
+      if (call?.outcome?.type !== "succeeded") continue;
       found += 1;
       const stale: Call = { ...call, outcome: { ...call.outcome, revision: 5 } };
       const calls = history.calls.with(at, stale);

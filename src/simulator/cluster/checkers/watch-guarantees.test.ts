@@ -247,9 +247,9 @@ describe("watch guarantees: detects violations", () => {
     "an event delivered before it was committed": [
       (h) => {
         const watch = createWatch(h, { startRevision: 0 });
-        const moment = h.tick();
+        const timestamp = h.tick();
         h.run(1, put("e", "6"));
-        watch.messages.push({ type: "events", moment, revision: 7, fragment: false, events: h.events(7) });
+        watch.messages.push({ type: "events", timestamp, revision: 7, fragment: false, events: h.events(7) });
       },
       /revision 7 was delivered before it was committed/,
     ],
@@ -366,7 +366,7 @@ const messageMutations: Record<string, (messages: WatchMessage[], random: Seeded
     const at = pickEvents(messages, random);
     const message = messages[at];
     if (message?.type !== "events") return false;
-    messages.splice(at, 0, { type: "progress", moment: message.moment, revision: message.revision });
+    messages.splice(at, 0, { type: "progress", timestamp: message.timestamp, revision: message.revision });
     return true;
   },
 };

@@ -75,10 +75,10 @@ class WatchReplay {
 
   #checkMessage(message: WatchMessage): string | null {
     if (this.#isCanceled) return `a message of type "${message.type}" came after the watch was canceled`;
-    if (message.type === "created") return this.#checkCreated(message.revision, message.moment.order);
+    if (message.type === "created") return this.#checkCreated(message.revision, message.timestamp.order);
     if (message.type === "canceled") return this.#checkCanceled(message);
     if (!this.#isCreated) return `a message of type "${message.type}" came before the watch was created`;
-    const early = this.#checkCommitted(message.revision, message.moment.order);
+    const early = this.#checkCommitted(message.revision, message.timestamp.order);
     if (early !== null) return early;
     if (message.revision < this.#deliveredUpTo) {
       return `not ordered: revision ${message.revision} came after everything up to ${this.#deliveredUpTo} had been delivered`;
@@ -168,7 +168,7 @@ class WatchReplay {
     return this.#index > 0 ? this.#revision : this.#deliveredUpTo;
   }
 
-  #checkPrevious(event: WatchEvent, reference: WatchEvent, { moment }: EventsMessage): string | null {
+  #checkPrevious(event: WatchEvent, reference: WatchEvent, { timestamp }: EventsMessage): string | null {
     const { prevKv } = event;
     if (prevKv === null && reference.prevKv === null) return null;
     if (!this.#watch.prevKv) {
@@ -180,7 +180,7 @@ class WatchReplay {
     const actualText =
       prevKv === null ? "without a previous version" : `with ${kvText(prevKv)} as the previous version`;
     // The previous version of a change at or below the compacted revision may have been discarded.
-    const isCompacted = this.#store.compactedBy(moment.order) >= event.kv.modRevision;
+    const isCompacted = this.#store.compactedBy(timestamp.order) >= event.kv.modRevision;
     if (prevKv === null && isCompacted) return null;
     const expectedText = reference.prevKv === null ? "there was none" : `it was ${kvText(reference.prevKv)}`;
     return `${eventText(event)} was delivered ${actualText}, but ${expectedText}`;
@@ -200,9 +200,9 @@ class WatchReplay {
 
   #checkCanceled(message: Extract<WatchMessage, { type: "canceled" }>): string | null {
     this.#isCanceled = true;
-    const { compactRevision, moment } = message;
+    const { compactRevision, timestamp } = message;
     if (compactRevision <= 0) return null;
-    const compacted = this.#store.compactedBy(moment.order);
+    const compacted = this.#store.compactedBy(timestamp.order);
     if (compactRevision > compacted) {
       const actual = compacted < 0 ? "nothing was" : `only ${compacted} was`;
       return `it was canceled because ${compactRevision} is compacted, but ${actual}`;
@@ -250,7 +250,7 @@ function isSameEvent(a: WatchEvent, b: WatchEvent): boolean {
 }
 
 function messageRow(message: WatchMessage): string[] {
-  const when = `${message.moment.at} ms`;
+  const when = `${message.timestamp.at} ms`;
   const header = `revision ${message.revision}`;
   switch (message.type) {
     case "created":

@@ -29,7 +29,7 @@ test("a call is attributed to the incarnation that served it, not the one that w
   member.start();
   assert.ok(await timeline.run(20_000, () => calls.length > 0));
   const [{ incarnation, member: id, outcome } = {}] = calls;
-  assert.equal(outcome?.type, "answered");
+  assert.equal(outcome?.type, "succeeded");
   assert.equal(incarnation, 2);
   assert.equal(id, member.id);
 });

@@ -80,7 +80,7 @@ export class Caller {
         world.trace.bytes(message);
         // A keep-alive stream stays open, but only its first response is needed.
         if (request.type === "leaseKeepAlive") {
-          finish({ type: "answered", ...decodeResponse(request.type, message) });
+          finish({ type: "succeeded", ...decodeResponse(request.type, message) });
           call.cancel();
         }
       },
@@ -97,7 +97,7 @@ function outcomeOf(type: ClientRequest["type"], end: CallEnd, response: Uint8Arr
   switch (end.type) {
     case "ok":
       if (response === null) return { type: "unknown", message: "ended without a response" };
-      return { type: "answered", ...decodeResponse(type, response) };
+      return { type: "succeeded", ...decodeResponse(type, response) };
     case "error": {
       const { status, message } = end.error;
       return AMBIGUOUS.test(message) ? { type: "unknown", message } : { type: "refused", code: status, message };
@@ -110,7 +110,7 @@ function outcomeOf(type: ClientRequest["type"], end: CallEnd, response: Uint8Arr
 }
 
 function describeOutcome(outcome: Outcome): string {
-  if (outcome.type !== "answered") return `${outcome.type} (${outcome.message})`;
+  if (outcome.type !== "succeeded") return `${outcome.type} (${outcome.message})`;
   const { result } = outcome;
   const text = JSON.stringify(result, (key, value: unknown) => {
     if (typeof value === "bigint") return value.toString();

@@ -61,7 +61,7 @@ export class FreshReader {
   }
 
   #handleOutcome(request: ClientRequest, outcome: Outcome): void {
-    if (outcome.type !== "answered") return;
+    if (outcome.type !== "succeeded") return;
     const { result } = outcome;
     if (request.type === "leaseGrant") this.#lease = request.id;
     else if (result.type === "leaseKeepAlive" && (result.ttl <= 0 || this.#random.chance(LAST_RENEWAL_PROBABILITY)))

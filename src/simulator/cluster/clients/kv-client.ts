@@ -176,7 +176,7 @@ export class KvClient {
   }
 
   #handleOutcome(outcome: Outcome): void {
-    if (outcome.type !== "answered") return;
+    if (outcome.type !== "succeeded") return;
     this.#revision = Math.max(this.#revision, outcome.revision);
     const { result } = outcome;
     if (result.type === "range") for (const kv of result.result.kvs) this.#seen.set(kv.key, kv.modRevision);

@@ -89,7 +89,7 @@ export class Leaseholder {
 
   #renew(): void {
     this.#caller.call({ type: "leaseKeepAlive", id: this.#lease }, (outcome) => {
-      if (outcome.type === "answered" && outcome.result.type === "leaseKeepAlive" && outcome.result.ttl <= 0) {
+      if (outcome.type === "succeeded" && outcome.result.type === "leaseKeepAlive" && outcome.result.ttl <= 0) {
         this.#lease = 0n;
       }
       this.start();
@@ -100,7 +100,7 @@ export class Leaseholder {
     const id = BigInt(this.#caller.client) * 1_000_000n + BigInt(++this.#grantCount);
     const ttl = this.#minTtl + this.#random.below(4);
     this.#caller.call({ type: "leaseGrant", id, ttl }, (outcome) => {
-      if (outcome.type === "answered") this.#lease = id;
+      if (outcome.type === "succeeded") this.#lease = id;
       this.#ttl = ttl;
       this.#steps = 2 + this.#random.below(this.#maxSteps);
       this.start();

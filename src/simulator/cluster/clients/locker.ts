@@ -57,7 +57,7 @@ export class Locker {
   #begin(): void {
     const lease = BigInt(this.#caller.client) * 1_000_000n + 500_000n + BigInt(++this.#grantCount);
     this.#caller.call({ type: "leaseGrant", id: lease, ttl: this.#ttl }, (outcome) => {
-      if (outcome.type === "answered") this.#acquire(lease, 5);
+      if (outcome.type === "succeeded") this.#acquire(lease, 5);
       else this.start();
     });
   }
@@ -82,7 +82,7 @@ export class Locker {
     if (writes === 0) return this.#release(lease);
     const { recorder, client } = this.#caller;
     const accepted = this.#resource.write(fence);
-    recorder.guardedWrites.push({ lock: LOCK, client, fence, moment: recorder.moment(), accepted });
+    recorder.guardedWrites.push({ lock: LOCK, client, fence, timestamp: recorder.timestamp(), accepted });
     // Some holders sleep without renewing the lease. The fencing token must stop their later writes.
     const again = (): void => this.#later(this.#random.between(100, 1_200), () => this.#hold(lease, fence, writes - 1));
     if (this.#random.chance(0.6)) this.#caller.call({ type: "leaseKeepAlive", id: lease }, again);
@@ -96,6 +96,6 @@ export class Locker {
 
 /** Returns the fencing token (the transaction's revision) if the lock was acquired, or null otherwise. */
 function fenceOf(outcome: Outcome): number | null {
-  if (outcome.type !== "answered" || outcome.result.type !== "txn") return null;
+  if (outcome.type !== "succeeded" || outcome.result.type !== "txn") return null;
   return outcome.result.result.succeeded ? outcome.revision : null;
 }

@@ -16,7 +16,7 @@ export class Recorder implements History {
     this.clockDrift = clockDrift;
   }
 
-  moment(): EventTime {
+  timestamp(): EventTime {
     return { at: this.#now(), order: this.#order++ };
   }
 
@@ -32,7 +32,7 @@ export class Recorder implements History {
       member: member.id,
       incarnation: 0,
       request,
-      invoked: this.moment(),
+      invoked: this.timestamp(),
       returned: null,
       outcome: null,
     };
@@ -45,7 +45,7 @@ export class Recorder implements History {
    * request is in flight.
    */
   returned(call: Call, outcome: Outcome, servedBy: Pick<Call, "member" | "incarnation">): void {
-    call.returned = this.moment();
+    call.returned = this.timestamp();
     call.outcome = outcome;
     call.member = servedBy.member;
     call.incarnation = servedBy.incarnation;

@@ -124,18 +124,18 @@ export class WatchClient {
   #handleResponse(record: Mutable<WatchRecord>, response: WatchResponse): void {
     const { recorder, world, client } = this.#caller;
     this.#lastReceivedAt = world.timeline.now;
-    const moment = recorder.moment();
+    const timestamp = recorder.timestamp();
     const { revision } = response.header;
     world.trace.annotate(`c${client}`, () => `watch: ${describe(response)}`);
     if (response.created && !response.canceled) {
-      record.messages.push({ type: "created", moment, revision });
+      record.messages.push({ type: "created", timestamp, revision });
       this.#watchId = BigInt(response.watchId);
       // A watch that starts at the current revision receives no earlier events.
       if (record.startRevision === 0) this.#nextRevision = Math.max(this.#nextRevision, revision + 1);
     }
     if (response.canceled) {
       const { compactRevision, cancelReason: reason } = response;
-      record.messages.push({ type: "canceled", moment, revision, compactRevision, reason });
+      record.messages.push({ type: "canceled", timestamp, revision, compactRevision, reason });
       if (compactRevision > 0) this.#nextRevision = compactRevision;
       const call = this.#call;
       return this.#later(compactRevision > 0 ? 0 : this.#random.between(0, LINGER_MS), () => {
@@ -147,12 +147,12 @@ export class WatchClient {
     if (response.events.length === 0) {
       // A progress response for the whole stream does not apply to a canceled watch.
       if (response.watchId === ALL_WATCHES && record.messages.at(-1)?.type === "canceled") return;
-      record.messages.push({ type: "progress", moment, revision });
+      record.messages.push({ type: "progress", timestamp, revision });
       this.#nextRevision = Math.max(this.#nextRevision, revision + 1);
       return;
     }
     const { events, fragment } = response;
-    record.messages.push({ type: "events", moment, revision, fragment, events });
+    record.messages.push({ type: "events", timestamp, revision, fragment, events });
     const last = events.at(-1)?.kv.modRevision ?? 0;
     // After a fragment, the next message may contain more events of the same revision.
     if (!fragment) this.#nextRevision = Math.max(this.#nextRevision, last + 1);

@@ -27,7 +27,7 @@ export class DamageBudget {
 
   /** The IDs of the voters in the committed membership. */
   get voters(): readonly MemberId[] {
-    const { members } = this.#world.observer.truth.keyspace;
+    const { members } = this.#world.observer.reference.keyspace;
     return members
       .list()
       .filter(({ isLearner }) => !isLearner)
@@ -77,7 +77,7 @@ export class DamageBudget {
    * @param detectable whether the loss can be detected from what remains on the disk
    */
   damage(member: WorldMember, detectable: boolean): void {
-    this.#damaged.set(member, { index: this.#world.observer.truth.index, incarnation: member.incarnations });
+    this.#damaged.set(member, { index: this.#world.observer.reference.index, incarnation: member.incarnations });
     member.damaged = true;
     this.#world.observer.lost(member, detectable);
   }

@@ -33,20 +33,24 @@ const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
  */
 export async function damageMajority(world: World): Promise<void> {
   const random = new SeededRandom(world.plan.seed ^ 0x6d616a6f);
-  if (!random.chance(PROBABILITY) || world.observer.truth.index === 0 || world.members.some(({ damaged }) => damaged))
+  if (
+    !random.chance(PROBABILITY) ||
+    world.observer.reference.index === 0 ||
+    world.members.some(({ damaged }) => damaged)
+  )
     return;
   const copy = new ClusterCopy(world, random);
   const intact = await examine(world, copy, "before any damage");
-  if (intact.applied < world.observer.truth.index)
+  if (intact.applied < world.observer.reference.index)
     return world.violated(
       "repair finds every committed entry",
-      `undamaged disks give ${intact.applied} of ${world.observer.truth.index} entries`,
+      `undamaged disks give ${intact.applied} of ${world.observer.reference.index} entries`,
     );
 
   copy.damage();
-  world.observer.marks.hit("majority damaged");
+  world.observer.coverage.hit("majority damaged");
   const damaged = await examine(world, copy, "after the damage");
-  world.observer.marks.hit(damaged.isComplete ? "repair without loss" : "repair with loss");
+  world.observer.coverage.hit(damaged.isComplete ? "repair without loss" : "repair with loss");
 
   for (let restart = 0; restart < 2; restart++) await copy.runUntilPowerLoss();
   const recovered = await examine(world, copy, "after the members recovered");
@@ -66,16 +70,19 @@ interface Examined extends Pick<Rebuilt, "applied" | "isComplete"> {
 
 /** Checks that a repair yields a state of the reference history, and is complete if it claims to be. */
 async function examine(world: World, copy: ClusterCopy, when: string): Promise<Examined> {
-  const { truth } = world.observer;
+  const { reference } = world.observer;
   const { applied, isComplete, unconfirmed } = rebuild(await copy.salvage(), { skipMissing: false });
-  if (isComplete && applied < truth.index)
-    world.violated("repair reports every loss", `${when}, it reports none with ${applied} of ${truth.index} entries`);
+  if (isComplete && applied < reference.index)
+    world.violated(
+      "repair reports every loss",
+      `${when}, it reports none with ${applied} of ${reference.index} entries`,
+    );
 
   // Entries after the last committed one are legitimate, but have no state to compare with.
   const salvaged = await copy.salvage();
-  const entries = salvaged.entries.filter(({ index }) => index <= truth.index);
+  const entries = salvaged.entries.filter(({ index }) => index <= reference.index);
   const committed = rebuild({ ...salvaged, entries }, { skipMissing: false });
-  const expected = truth.fingerprint(committed.applied);
+  const expected = reference.fingerprint(committed.applied);
   const found = fingerprintOf(committed.keyspace);
   const isClaimed = isComplete || (unconfirmed.length === 0 && committed.applied < applied);
   if (expected !== null && found !== expected && isClaimed)

@@ -58,7 +58,7 @@ export class Operator {
       `remove ${member.name}`,
       (replica) => replica.changeMembership({ type: "remove", id }),
       done,
-      () => this.#world.observer.truth.keyspace.members.get(id) === null,
+      () => this.#world.observer.reference.keyspace.members.get(id) === null,
     );
   }
 
@@ -81,7 +81,7 @@ export class Operator {
       `promote ${member.name}`,
       (replica) => replica.changeMembership({ type: "promote", id }),
       () => done(),
-      () => this.#world.observer.truth.keyspace.members.get(id)?.isLearner === false,
+      () => this.#world.observer.reference.keyspace.members.get(id)?.isLearner === false,
     );
   }
 
@@ -97,7 +97,7 @@ export class Operator {
   /** Returns true if the member's addition is committed. An attempt that timed out may still have succeeded. */
   #isMember(member: WorldMember): boolean {
     const url = this.#world.peerUrl(member.slot);
-    return this.#world.observer.truth.keyspace.members.list().some(({ peerUrls }) => peerUrls.includes(url));
+    return this.#world.observer.reference.keyspace.members.list().some(({ peerUrls }) => peerUrls.includes(url));
   }
 
   #change(

@@ -129,7 +129,7 @@ export class ClientNemesis {
     const split = (): void => {
       if (!recordListeners.delete(count) || this.#stopped) return;
       this.#world.trace.note("nemesis", `the network splits around ${client.name}`);
-      this.#world.observer.marks.hit("3PC partition");
+      this.#world.observer.coverage.hit("3PC partition");
       for (const other of clients) {
         const members = other === client ? fault.members : ~fault.members;
         this.#undoAfter(fault.forMs, this.#cutOff(other.machine.host, this.#hostsOf({ ...fault, members })));

@@ -98,10 +98,10 @@ export const useBarrier: Operation = async (ctx) => {
   if (ctx.shared.faultsEnded) await barrier.open(ctx.callOptions());
   else if (ctx.random.chance(0.3)) return void (await barrier.close(ctx.callOptions()));
   else if (ctx.random.chance(0.4)) return void (await barrier.open(ctx.callOptions()));
-  const began = recorder.moment();
+  const began = recorder.timestamp();
   await barrier.wait(ctx.shared.faultsEnded ? ctx.callOptions() : ctx.callOptionsWithTimeout());
   const key = `${namePrefix("barrier", name)}closed`;
-  recorder.waits.push({ program: incarnation.name, key, openWith: null, began, passed: recorder.moment() });
+  recorder.waits.push({ program: incarnation.name, key, openWith: null, began, passed: recorder.timestamp() });
 };
 
 export const useLatch: Operation = async (ctx) => {
@@ -113,10 +113,10 @@ export const useLatch: Operation = async (ctx) => {
     if (!(error instanceof QuorateError) || error.code !== "MISMATCH") throw error;
   });
   await latch.countDown(ctx.callOptions());
-  const began = recorder.moment();
+  const began = recorder.timestamp();
   await latch.wait(ctx.callOptionsWithTimeout());
   const key = `${namePrefix("latch", name)}count`;
-  recorder.waits.push({ program: incarnation.name, key, openWith: "0", began, passed: recorder.moment() });
+  recorder.waits.push({ program: incarnation.name, key, openWith: "0", began, passed: recorder.timestamp() });
 };
 
 export const PARTIES = 2;

@@ -51,14 +51,14 @@ export interface Holding {
 /** A write to an external resource that rejects fencing tokens lower than the highest it has seen. */
 export interface FencedWrite {
   readonly holding: Holding;
-  readonly moment: EventTime;
+  readonly timestamp: EventTime;
   readonly accepted: boolean;
   /** True if the write arrived without delay, right after the writer checked that it held the lock. */
   readonly prompt: boolean;
 }
 
 /** The outcome of a write as known to its client. `refused` means that the client was notified that nothing changed. */
-export type WriteOutcome = "under way" | "acknowledged" | "unknown" | "refused";
+export type WriteOutcome = "in flight" | "acknowledged" | "unknown" | "refused";
 
 /** A change that must be applied at most once, and exactly once if it is acknowledged. */
 export interface Change {
@@ -112,5 +112,5 @@ export interface RecipeChecker {
   readonly name: string;
   /** The document or source file that defines the property. */
   readonly source: string;
-  check(history: RecipeHistory, truth: ReferenceHistory): Violation | null;
+  check(history: RecipeHistory, reference: ReferenceHistory): Violation | null;
 }

@@ -41,33 +41,33 @@ interface ActiveHold {
 
 export class HoldingRecorder {
   readonly holdings: Holding[] = [];
-  readonly #moment: () => EventTime;
+  readonly #timestamp: () => EventTime;
   readonly #activeHolds = new Map<ClientIncarnation, Set<ActiveHold>>();
   /** For each incarnation, when its stopped clock last resumed. */
   readonly #clockResumedAt = new Map<ClientIncarnation, number>();
 
-  constructor(moment: () => EventTime) {
-    this.#moment = moment;
+  constructor(timestamp: () => EventTime) {
+    this.#timestamp = timestamp;
   }
 
-  moment(): EventTime {
-    return this.#moment();
+  timestamp(): EventTime {
+    return this.#timestamp();
   }
 
   /** Records that a client has just acquired a resource. */
   granted(incarnation: ClientIncarnation, hold: Held, mode: HoldMode): Holding {
-    const moment = this.#moment();
+    const timestamp = this.#timestamp();
     const clockResumedAt = this.#clockResumedAt.get(incarnation) ?? Number.NEGATIVE_INFINITY;
     const holding: Holding = {
       ...mode,
       program: incarnation.name,
       key: hold.key,
       fence: Number(hold.fence),
-      granted: moment,
+      granted: timestamp,
       heldWhenGranted: hold.held,
-      ended: hold.held ? null : moment,
+      ended: hold.held ? null : timestamp,
       // The grant may have been in flight while the client's clock was stopped.
-      clockStopped: moment.at - clockResumedAt < MAX_MESSAGE_AGE_MS,
+      clockStopped: timestamp.at - clockResumedAt < MAX_MESSAGE_AGE_MS,
     };
     this.holdings.push(holding);
     if (!hold.held) return holding;
@@ -117,7 +117,7 @@ export class HoldingRecorder {
 
   #ended(incarnation: ClientIncarnation, active: ActiveHold): void {
     this.#activeHolds.get(incarnation)?.delete(active);
-    const now = this.#moment();
+    const now = this.#timestamp();
     const { believesUntil, holding } = active;
     holding.ended ??= believesUntil === null || believesUntil > now.at ? now : { ...now, at: believesUntil };
   }

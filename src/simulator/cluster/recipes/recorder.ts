@@ -28,7 +28,7 @@ export class RecipeRecorder extends HoldingRecorder implements RecipeHistory {
     const highest = this.#highestFences.get(resource) ?? 0;
     const accepted = fence >= highest;
     if (accepted) this.#highestFences.set(resource, fence);
-    this.writes.push({ holding, moment: this.moment(), accepted, prompt });
+    this.writes.push({ holding, timestamp: this.timestamp(), accepted, prompt });
   }
 
   /** Records the start of a change to a key. */
@@ -39,9 +39,9 @@ export class RecipeRecorder extends HoldingRecorder implements RecipeHistory {
       program: incarnation.name,
       key,
       sequence,
-      invoked: this.moment(),
+      invoked: this.timestamp(),
       returned: null,
-      outcome: "under way",
+      outcome: "in flight",
       reported: null,
     };
     this.changes.push(change);
@@ -49,7 +49,7 @@ export class RecipeRecorder extends HoldingRecorder implements RecipeHistory {
   }
 
   changed(change: Change, outcome: WriteOutcome, reported: string | null = null): void {
-    change.returned = this.moment();
+    change.returned = this.timestamp();
     change.outcome = outcome;
     change.reported = reported;
   }

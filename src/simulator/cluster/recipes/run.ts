@@ -9,7 +9,7 @@ import { workCheckers } from "../checkers/work/index.ts";
 import { describeStall } from "../describe-stall.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
 import { beginOutage, countOutcomes } from "../transactions/majority.ts";
-import { markHandoffs } from "../work/handoffs.ts";
+import { countHandoffs } from "../work/handoffs.ts";
 import type { World } from "../world/world.ts";
 import { ClientNemesis } from "./client-nemesis.ts";
 import { RecipeWorkload } from "./workload.ts";
@@ -62,22 +62,22 @@ export class RecipeRun {
   checkHistories(): void {
     const world = this.#world;
     const { recorder, work, transactions, databases } = this.workload;
-    const { truth } = world.observer;
+    const { reference } = world.observer;
     for (const checker of recipeCheckers) {
-      const violation = checker.check(recorder, truth);
+      const violation = checker.check(recorder, reference);
       if (violation !== null) return world.violated(violation.property, violation.message);
     }
     for (const checker of workCheckers) {
-      const violation = checker.check(work, truth);
+      const violation = checker.check(work, reference);
       if (violation !== null) return world.violated(violation.property, violation.message);
     }
     countOutcomes(world, this.workload);
-    if (this.workload.plan.work !== null) markHandoffs(truth, world.observer.marks);
+    if (this.workload.plan.work !== null) countHandoffs(reference, world.observer.coverage);
     const databaseHistories = databases.map(({ name, state }) => ({ name, entries: state.entries }));
     for (const checker of transactionCheckers) {
       const violation = checker.check(
         { transfers: transactions.transfers, sagas: transactions.sagas, databases: databaseHistories },
-        truth,
+        reference,
       );
       if (violation !== null) return world.violated(violation.property, violation.message);
     }

@@ -72,10 +72,10 @@ export class RecipeWorkload implements SharedContext {
     this.#world = world;
     this.plan = plan;
     this.#random = new SeededRandom(world.plan.seed ^ 0x75736573);
-    const moment = (): EventTime => world.observer.recorder.moment();
-    this.recorder = new RecipeRecorder(moment);
-    this.work = new WorkRecorder(moment, plan.work?.attempts ?? 0);
-    this.transactions = new TransactionRecorder(moment);
+    const timestamp = (): EventTime => world.observer.recorder.timestamp();
+    this.recorder = new RecipeRecorder(timestamp);
+    this.work = new WorkRecorder(timestamp, plan.work?.attempts ?? 0);
+    this.transactions = new TransactionRecorder(timestamp);
     // Three-phase runs spend much time with the cluster down, when clients dial every known host.
     const { cluster, faults } = world.plan;
     const mayGrow = faults.some(({ kind }) => kind === "addLearner" || kind === "addVoter" || kind === "replace");
@@ -179,7 +179,7 @@ export class RecipeWorkload implements SharedContext {
    * undecided transactions.
    */
   leftBehind(): string[] {
-    const { keyspace } = this.#world.observer.truth;
+    const { keyspace } = this.#world.observer.reference;
     const isLeftover = ({ key, value }: KeyValue): boolean =>
       WAIT_QUEUE_PREFIXES.some((prefix) => key.startsWith(prefix)) ||
       NESTED_WAIT_QUEUE_KEY.test(key) ||
@@ -232,7 +232,7 @@ export class RecipeWorkload implements SharedContext {
     this.#world.later(this.#random.between(0, 2 * COMPACT_INTERVAL_MS), () => {
       if (this.#stopping) return;
       const { incarnation } = this.clients[this.#random.below(this.clients.length)] as ClientProcess;
-      const { revision, compactRevision } = this.#world.observer.truth.keyspace;
+      const { revision, compactRevision } = this.#world.observer.reference.keyspace;
       if (incarnation !== null && revision > compactRevision) {
         incarnation.process.enter(() => void incarnation.quorate.store.compact(revision).catch(() => undefined));
       }

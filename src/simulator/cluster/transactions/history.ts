@@ -53,5 +53,5 @@ export interface TransactionChecker {
   readonly name: string;
   /** The document or source file that defines the property. */
   readonly source: string;
-  check(history: TransactionHistory, truth: ReferenceHistory): Violation | null;
+  check(history: TransactionHistory, reference: ReferenceHistory): Violation | null;
 }

@@ -36,7 +36,7 @@ export function beginOutage(world: World, workload: RecipeWorkload): Outage {
   const due = workload.transactions.transfers.filter((one) => isThreePhase(one.name) && hasMajority(one));
   for (const { name } of due) {
     if (up.some(({ state }) => state.prepared.includes(name)))
-      world.observer.marks.hit("3PC left to a majority with the cluster down");
+      world.observer.coverage.hit("3PC left to a majority with the cluster down");
   }
   return {
     unfinished: () =>
@@ -68,6 +68,6 @@ export function countOutcomes(world: World, { transactions, databases }: RecipeW
     const entries = endings.get(name);
     if (entries?.[0] === undefined || !isThreePhase(name)) continue;
     const by = entries.some((entry) => entry.by !== program) ? "recovery in another process" : "its own process";
-    world.observer.marks.hit(`3PC ${entries[0].is} by ${by}`);
+    world.observer.coverage.hit(`3PC ${entries[0].is} by ${by}`);
   }
 }

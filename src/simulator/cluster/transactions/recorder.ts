@@ -14,11 +14,11 @@ export interface OpenTransfer extends Transfer {
 export class TransactionRecorder {
   readonly transfers: OpenTransfer[] = [];
   readonly sagas: SagaRecorder;
-  readonly #moment: () => EventTime;
+  readonly #timestamp: () => EventTime;
 
-  constructor(moment: () => EventTime) {
-    this.#moment = moment;
-    this.sagas = new SagaRecorder(moment);
+  constructor(timestamp: () => EventTime) {
+    this.#timestamp = timestamp;
+    this.sagas = new SagaRecorder(timestamp);
   }
 
   begin(incarnation: ClientIncarnation, name: string): OpenTransfer {
@@ -27,7 +27,7 @@ export class TransactionRecorder {
       program: incarnation.name,
       reads: [],
       writes: [],
-      began: this.#moment(),
+      began: this.#timestamp(),
       ended: null,
       reported: "nothing",
     };
@@ -37,6 +37,6 @@ export class TransactionRecorder {
 
   reported(transfer: Transfer, outcome: Transfer["reported"]): void {
     transfer.reported = outcome;
-    transfer.ended = this.#moment();
+    transfer.ended = this.#timestamp();
   }
 }

@@ -39,19 +39,19 @@ export interface SagaHistory {
 export class SagaRecorder implements SagaHistory {
   readonly started: StartedSaga[] = [];
   readonly calls: SagaCall[] = [];
-  readonly #moment: () => EventTime;
+  readonly #timestamp: () => EventTime;
 
-  constructor(moment: () => EventTime) {
-    this.#moment = moment;
+  constructor(timestamp: () => EventTime) {
+    this.#timestamp = timestamp;
   }
 
   start({ name: program }: ClientIncarnation, id: string): StartedSaga {
-    const started: StartedSaga = { id, program, outcome: "under way", cancelled: false, reported: "nothing" };
+    const started: StartedSaga = { id, program, outcome: "in flight", cancelled: false, reported: "nothing" };
     this.started.push(started);
     return started;
   }
 
   called({ name: program }: ClientIncarnation, call: Pick<SagaCall, "id" | "step" | "kind">): void {
-    this.calls.push({ ...call, program, at: this.#moment() });
+    this.calls.push({ ...call, program, at: this.#timestamp() });
   }
 }

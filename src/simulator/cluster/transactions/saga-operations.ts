@@ -52,7 +52,7 @@ export const useSagas: Operation = async (ctx) => {
     await handle.result(ctx.callOptions());
     started.reported = "done";
   } catch (error) {
-    if (started.outcome === "under way") started.outcome = outcomeOfError(error);
+    if (started.outcome === "in flight") started.outcome = outcomeOfError(error);
     if (!hasCode(error, "SAGA_COMPENSATED")) throw error;
     started.reported = "compensated";
   }

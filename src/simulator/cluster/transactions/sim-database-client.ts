@@ -39,13 +39,13 @@ export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
   readonly name: string;
   readonly records: TransactionRecords = {
     ready: async () => undefined,
-    read: async (name, call) => recordsOf(await this.#call({ do: "readRecord", name }, call)).get(name) ?? null,
+    read: async (name, call) => recordsOf(await this.#call({ op: "readRecord", name }, call)).get(name) ?? null,
     replace: async (name, expected, next, call) => {
       if (expected !== null) await this.#faults.beforeRecordUpdate();
-      return (await this.#call({ do: "replaceRecord", name, expected, next }, call)).is === "done";
+      return (await this.#call({ op: "replaceRecord", name, expected, next }, call)).is === "done";
     },
-    delete: async (names, call) => void (await this.#call({ do: "deleteRecords", names }, call)),
-    list: async (call) => recordsOf(await this.#call({ do: "listRecords" }, call)),
+    delete: async (names, call) => void (await this.#call({ op: "deleteRecords", names }, call)),
+    list: async (call) => recordsOf(await this.#call({ op: "listRecords" }, call)),
   };
   readonly #incarnation: ClientIncarnation;
   readonly #faults: DatabaseCallFaults;
@@ -64,7 +64,7 @@ export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
     return {
       handle: {
         get: async (accounts) => {
-          const response = await this.#call({ do: "read", accounts });
+          const response = await this.#call({ op: "read", accounts });
           const found = new Map(response.is === "balances" ? response.balances : []);
           for (const account of accounts) {
             const by = found.get(account)?.by ?? null;
@@ -78,12 +78,12 @@ export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
         put: async (account, balance) => void writes.set(account, balance),
       },
       prepare: async (call): Promise<PreparedVote> => {
-        await this.#call({ do: "prepare", name, share: share() }, call);
+        await this.#call({ op: "prepare", name, share: share() }, call);
         return "yes";
       },
       commitAlone: async (call) => {
         try {
-          await this.#call({ do: "commitAlone", name, share: share() }, call);
+          await this.#call({ op: "commitAlone", name, share: share() }, call);
         } catch (error) {
           if (!(error instanceof CallFailure) || !error.mayHaveArrived) throw error;
           throw new QuorateError("OUTCOME_UNKNOWN", GrpcStatus.unknown, `${this.name} did not respond`, {
@@ -96,11 +96,11 @@ export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
   }
 
   async commit(name: string, call: CallOptions): Promise<void> {
-    await this.#call({ do: "commit", name, by: this.#incarnation.name }, call);
+    await this.#call({ op: "commit", name, by: this.#incarnation.name }, call);
   }
 
   async abort(name: string, call: CallOptions): Promise<void> {
-    await this.#call({ do: "abort", name, by: this.#incarnation.name }, call);
+    await this.#call({ op: "abort", name, by: this.#incarnation.name }, call);
   }
 
   async status(name: string, call: CallOptions): Promise<BranchStatus> {
@@ -108,7 +108,7 @@ export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
   }
 
   async inDoubt(call: CallOptions): Promise<readonly string[]> {
-    const response = await this.#call({ do: "inDoubt" }, call);
+    const response = await this.#call({ op: "inDoubt" }, call);
     return response.is === "in doubt" ? response.names : [];
   }
 
@@ -119,7 +119,7 @@ export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
     const channel = await this.#connected();
     const call = { timeoutMs: Math.min(timeoutMs, CALL_TIMEOUT_MS), ...(signal === undefined ? {} : { signal }) };
     // A one-phase commit is never duplicated, because a repeated request could not determine the outcome of the first.
-    if (request.do !== "commitAlone") this.#faults.sent(databaseMethod.encode(request));
+    if (request.op !== "commitAlone") this.#faults.sent(databaseMethod.encode(request));
     const response = this.#faults.shouldDrop() ? null : await channel.call(databaseMethod, request, call);
     if (response === null || this.#faults.shouldDrop()) {
       const message = `${this.name} did not respond`;

@@ -3,14 +3,14 @@ import type { Method } from "../../../shared/wire/methods.ts";
 import type { Balance, ReadWriteSet } from "./sim-database-state.ts";
 
 export type DatabaseRequest =
-  | { readonly do: "read"; readonly accounts: readonly string[] }
-  | { readonly do: "prepare" | "commitAlone"; readonly name: string; readonly share: ReadWriteSet }
-  | { readonly do: "commit" | "abort"; readonly name: string; readonly by: string }
-  | { readonly do: "readRecord"; readonly name: string }
-  | { readonly do: "replaceRecord"; readonly name: string; readonly expected: string | null; readonly next: string }
-  | { readonly do: "deleteRecords"; readonly names: readonly string[] }
-  | { readonly do: "listRecords" }
-  | { readonly do: "inDoubt" };
+  | { readonly op: "read"; readonly accounts: readonly string[] }
+  | { readonly op: "prepare" | "commitAlone"; readonly name: string; readonly share: ReadWriteSet }
+  | { readonly op: "commit" | "abort"; readonly name: string; readonly by: string }
+  | { readonly op: "readRecord"; readonly name: string }
+  | { readonly op: "replaceRecord"; readonly name: string; readonly expected: string | null; readonly next: string }
+  | { readonly op: "deleteRecords"; readonly names: readonly string[] }
+  | { readonly op: "listRecords" }
+  | { readonly op: "inDoubt" };
 
 export type DatabaseResponse =
   | { readonly is: "done" }

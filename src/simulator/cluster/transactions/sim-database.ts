@@ -103,7 +103,7 @@ class SimDatabaseIncarnation implements CallEndpoint {
       state.add(entry);
       return { is: "done" };
     };
-    switch (request.do) {
+    switch (request.op) {
       case "read":
         return { is: "balances", balances: state.balancesOf(request.accounts) };
       case "inDoubt":
@@ -126,13 +126,13 @@ class SimDatabaseIncarnation implements CallEndpoint {
         if (isThreePhase(name) && state.finished.has(name)) return { is: "refused", reason: `${name} has finished` };
         const reason = state.findConflict(share);
         if (reason !== null) return { is: "refused", reason };
-        return await write({ is: request.do === "prepare" ? "prepared" : "committed alone", name, share });
+        return await write({ is: request.op === "prepare" ? "prepared" : "committed alone", name, share });
       }
       case "commit":
       case "abort": {
         const { name, by } = request;
         if (!state.prepared.includes(name)) return { is: "done" };
-        return await write({ is: request.do === "commit" ? "committed" : "aborted", name, by });
+        return await write({ is: request.op === "commit" ? "committed" : "aborted", name, by });
       }
     }
   }

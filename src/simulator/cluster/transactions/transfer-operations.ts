@@ -153,5 +153,5 @@ function planOf({ shared }: ClientContext): TransactionPlan {
 }
 
 function participantsOf(ctx: ClientContext): Participants {
-  return ctx.cached("places", () => new Participants(ctx));
+  return ctx.cached("participants", () => new Participants(ctx));
 }

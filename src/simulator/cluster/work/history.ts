@@ -138,5 +138,5 @@ export interface WorkChecker {
   readonly name: string;
   /** The document or source file that defines the property. */
   readonly source: string;
-  check(history: WorkHistory, truth: ReferenceHistory): Violation | null;
+  check(history: WorkHistory, reference: ReferenceHistory): Violation | null;
 }

@@ -41,8 +41,8 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   readonly schedules: SchedulePut[] = [];
   readonly attempts: number;
 
-  constructor(moment: () => EventTime, attempts: number) {
-    super(moment);
+  constructor(timestamp: () => EventTime, attempts: number) {
+    super(timestamp);
     this.attempts = attempts;
   }
 
@@ -52,9 +52,9 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
       number: this.sends.length,
       program: incarnation.name,
       ...options,
-      invoked: this.moment(),
+      invoked: this.timestamp(),
       returned: null,
-      outcome: "under way",
+      outcome: "in flight",
       token: null,
       isDuplicate: false,
     };
@@ -63,7 +63,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   }
 
   sent(send: Send, { token, duplicate }: Sent): void {
-    Object.assign(send, { outcome: "acknowledged", returned: this.moment(), token, isDuplicate: duplicate });
+    Object.assign(send, { outcome: "acknowledged", returned: this.timestamp(), token, isDuplicate: duplicate });
   }
 
   /** Records a delivery. Returns the consumer's hold and the delivery record. */
@@ -97,7 +97,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
       settling: null,
       settled: null,
       action: null,
-      outcome: "under way",
+      outcome: "in flight",
     };
     this.deliveries.push(record);
     return { holding, record };
@@ -112,11 +112,11 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   ): void {
     this.released(incarnation, holding);
     record.action = action;
-    record.settling = this.moment();
+    record.settling = this.timestamp();
   }
 
   settled(record: DeliveryRecord, outcome: WriteOutcome): void {
-    record.settled = this.moment();
+    record.settled = this.timestamp();
     record.outcome = outcome;
   }
 
@@ -134,9 +134,9 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
       type,
       id,
       program: incarnation.name,
-      invoked: this.moment(),
+      invoked: this.timestamp(),
       returned: null,
-      outcome: "under way",
+      outcome: "in flight",
       isDuplicate: false,
     };
     this.submissions.push(submission);
@@ -152,7 +152,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
       program: incarnation.name,
       attempt,
       fence: Number(fence),
-      began: this.moment(),
+      began: this.timestamp(),
       from: state?.step ?? 0,
       checkpoints: [],
     };
@@ -161,14 +161,14 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   }
 
   checkpoint(run: TaskRun, step: number): TaskCheckpoint {
-    const checkpoint: TaskCheckpoint = { step, returned: null, outcome: "under way" };
+    const checkpoint: TaskCheckpoint = { step, returned: null, outcome: "in flight" };
     run.checkpoints.push(checkpoint);
     return checkpoint;
   }
 
   /** Records the outcome of a send, submission or checkpoint. */
   finished(call: { returned: EventTime | null; outcome: WriteOutcome }, outcome: WriteOutcome): void {
-    call.returned = this.moment();
+    call.returned = this.timestamp();
     call.outcome = outcome;
   }
 }

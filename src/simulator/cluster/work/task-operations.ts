@@ -69,9 +69,9 @@ async function submit(ctx: ClientContext, id: string): Promise<TaskHandle<Result
 
 async function cancel(ctx: ClientContext, handle: TaskHandle<Result>): Promise<void> {
   const { shared, incarnation } = ctx;
-  const invoked = shared.work.moment();
+  const invoked = shared.work.timestamp();
   const wasOpen = await handle.cancel(ctx.callOptionsWithTimeout());
-  const returned = shared.work.moment();
+  const returned = shared.work.timestamp();
   shared.work.cancellations.push({ type: JOB, id: handle.id, program: incarnation.name, wasOpen, invoked, returned });
 }
 
@@ -84,7 +84,7 @@ async function awaitResult(ctx: ClientContext, handle: TaskHandle<Result>): Prom
       program: incarnation.name,
       state,
       run,
-      at: shared.work.moment(),
+      at: shared.work.timestamp(),
     });
   };
   try {

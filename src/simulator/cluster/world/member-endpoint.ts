@@ -23,22 +23,22 @@ export class MemberEndpoint {
   #methods: ReadonlyMap<string, Method> = new Map();
   readonly #calls = new Set<ServerCall>();
   readonly #paceMsPerWatcher: number | null;
-  readonly #marks: Coverage;
+  readonly #coverage: Coverage;
 
   /** @param paceMsPerWatcher see `WatchPacer`. If null, it is chosen at random at each start. */
-  constructor(paceMsPerWatcher: number | null = null, marks: Coverage = new Coverage()) {
+  constructor(paceMsPerWatcher: number | null = null, coverage: Coverage = new Coverage()) {
     this.#paceMsPerWatcher = paceMsPerWatcher;
-    this.#marks = marks;
+    this.#coverage = coverage;
   }
 
   /** Starts serving. Passed to `assemble` as `openServer`. */
   readonly open = async ({ replica, environment, options }: StartOptions): Promise<RunningServer> => {
     const { counters } = replica;
-    const marks = this.#marks;
-    marks.track("lease renewal endorsed", () => counters.endorsedRenewalBatches);
+    const coverage = this.#coverage;
+    coverage.track("lease renewal endorsed", () => counters.endorsedRenewalBatches);
     // In a quarter of the starts, pace even a single watcher. A real member paces only when there are hundreds.
     const drawnPace = environment.random.uint32() % 4 === 0 ? 10 : undefined;
-    const watchPacer = new ObservedPacer(environment.clock, this.#paceMsPerWatcher ?? drawnPace, marks);
+    const watchPacer = new ObservedPacer(environment.clock, this.#paceMsPerWatcher ?? drawnPace, coverage);
     const table = createMethods(replica, environment, { ...options, watchPacer });
     this.#methods = new Map(table.methods.map((method) => [method.path, method]));
     const listener = await environment.network.listen({ host: "0.0.0.0", port: CLIENT_PORT }, (connection) =>

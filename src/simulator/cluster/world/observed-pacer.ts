@@ -4,16 +4,16 @@ import type { Coverage } from "../coverage.ts";
 
 /** The production pacer, extended to increment a coverage counter for each response that it delays. */
 export class ObservedPacer extends WatchPacer {
-  readonly #marks: Coverage;
+  readonly #coverage: Coverage;
 
-  constructor(clock: Clock, msPerWatcher: number | undefined, marks: Coverage) {
+  constructor(clock: Clock, msPerWatcher: number | undefined, coverage: Coverage) {
     super(clock, msPerWatcher);
-    this.#marks = marks;
+    this.#coverage = coverage;
   }
 
   override tryDelay(fanOut: number, lastSentAt: number, now: number, flush: () => void): boolean {
     const isDelayed = super.tryDelay(fanOut, lastSentAt, now, flush);
-    if (isDelayed) this.#marks.hit("watch response paced");
+    if (isDelayed) this.#coverage.hit("watch response paced");
     return isDelayed;
   }
 }

@@ -26,8 +26,8 @@ export interface ObservedWorld {
 const CLOCK_DRIFT = 0.05;
 
 export class WorldObserver implements EngineObserver {
-  readonly truth: ReferenceHistoryRecorder = new ReferenceHistoryRecorder();
-  readonly marks: Coverage = new Coverage();
+  readonly reference: ReferenceHistoryRecorder = new ReferenceHistoryRecorder();
+  readonly coverage: Coverage = new Coverage();
   readonly properties: Properties;
   readonly recorder: Recorder;
   readonly #world: ObservedWorld;
@@ -48,7 +48,7 @@ export class WorldObserver implements EngineObserver {
       this.#failed(error);
     }
     this.#logs.set(id, { engine, firstIndex: engine.status.firstIndex });
-    if (start.untrusted) this.marks.hit("untrusted start");
+    if (start.untrusted) this.coverage.hit("untrusted start");
   }
 
   stepped(id: MemberId, incarnation: number, input: Input, now: number): void {
@@ -63,7 +63,7 @@ export class WorldObserver implements EngineObserver {
     const log = this.#logs.get(id);
     if (log === undefined) return;
     const { firstIndex } = log.engine.status;
-    if (input.type === "trim" && firstIndex > log.firstIndex) this.marks.hit("log trimmed");
+    if (input.type === "trim" && firstIndex > log.firstIndex) this.coverage.hit("log trimmed");
     log.firstIndex = firstIndex;
   }
 
@@ -73,12 +73,12 @@ export class WorldObserver implements EngineObserver {
     } catch (error) {
       this.#failed(error);
     }
-    this.marks.effects(effects);
+    this.coverage.effects(effects);
     for (const entry of effects.committed) {
-      if (entry.index !== this.truth.index + 1) continue;
-      this.truth.applyCommitted(entry, this.recorder.moment());
-      this.#world.trace.note("truth", `${entry.epoch}/${entry.index} revision ${this.truth.keyspace.revision}`);
-      this.#world.trace.annotate("truth", () => `   ${describeEntry(entry)}`);
+      if (entry.index !== this.reference.index + 1) continue;
+      this.reference.applyCommitted(entry, this.recorder.timestamp());
+      this.#world.trace.note("reference", `${entry.epoch}/${entry.index} revision ${this.reference.keyspace.revision}`);
+      this.#world.trace.annotate("reference", () => `   ${describeEntry(entry)}`);
     }
   }
 
@@ -91,13 +91,13 @@ export class WorldObserver implements EngineObserver {
   }
 
   logged(_member: WorldMember, message: string): void {
-    this.marks.log(message);
+    this.coverage.log(message);
   }
 
   /** Checks state machine safety: members that have applied the same entries must have the same state. */
   #applied(id: MemberId, index: number): void {
     const keyspace = this.#world.byId(id)?.replica?.keyspace;
-    const expected = this.truth.fingerprint(index);
+    const expected = this.reference.fingerprint(index);
     if (keyspace === undefined || expected === null) return;
     const found = fingerprintOf(keyspace);
     if (found === expected) return;

@@ -135,7 +135,7 @@ export class World {
       slot,
       name,
       machine,
-      endpoint: new MemberEndpoint(cluster.watchPaceMsPerWatcher, this.observer.marks),
+      endpoint: new MemberEndpoint(cluster.watchPaceMsPerWatcher, this.observer.coverage),
       member: options,
       kind: this.#kind,
       tuning: cluster.tuning,
@@ -144,7 +144,7 @@ export class World {
         markSettled: ({ name: memberName }, description) => this.trace.note(memberName, description),
         violated: (_member, property, message) => this.violated(property, message),
         exitedAsRemoved: ({ id, name: memberName }) => {
-          if (this.observer.truth.keyspace.members.wasRemoved(id)) return;
+          if (this.observer.reference.keyspace.members.wasRemoved(id)) return;
           this.violated(
             "only removed members exit as removed",
             `${memberName} exited as removed, but its removal was never committed`,
@@ -160,14 +160,14 @@ export class World {
 
   #setUpDisk(member: Member): void {
     const { directIo } = this.plan.cluster;
-    const { marks } = this.observer;
+    const { coverage } = this.observer;
     const { disk } = member.machine;
     disk.directIo = directIo && {
       ...directIo,
       mayBlock: () => directIo.ownsThread && member.replica?.counters.peers.size === 0,
-      onEvent: (event) => marks.hit(event),
+      onEvent: (event) => coverage.hit(event),
     };
-    disk.onOperation = (_number, operation, path) => marks.diskOperation(operation, path);
+    disk.onOperation = (_number, operation, path) => coverage.diskOperation(operation, path);
     this.resetDiskLatency(member);
   }
 
@@ -209,7 +209,7 @@ export class World {
    */
   isInCluster(member: Member): boolean {
     if (member.state === "removed") return false;
-    const { index, keyspace } = this.observer.truth;
+    const { index, keyspace } = this.observer.reference;
     return index === 0 ? member.slot < this.plan.cluster.members : keyspace.members.get(member.id) !== null;
   }
 

@@ -34,10 +34,10 @@ export function findLateAbort(
       return violation(property, sentence);
     }
     if (lifetime.deleted === null || clockStopped) continue;
-    const { revision, moment } = lifetime.deleted;
-    if (ended !== null && ended.at <= moment.at) continue;
-    const when = moment.order < granted.order ? "before the acquisition returned" : "before the holder was notified";
-    const sentence = `the key of ${holdingText(holding)} was deleted at revision ${revision}, ${moment.at} ms, ${when}`;
+    const { revision, timestamp } = lifetime.deleted;
+    if (ended !== null && ended.at <= timestamp.at) continue;
+    const when = timestamp.order < granted.order ? "before the acquisition returned" : "before the holder was notified";
+    const sentence = `the key of ${holdingText(holding)} was deleted at revision ${revision}, ${timestamp.at} ms, ${when}`;
     return violation(property, sentence, holdingTable([holding]));
   }
   return null;

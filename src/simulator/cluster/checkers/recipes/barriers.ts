@@ -36,9 +36,9 @@ function wasSet({ key, openWith, passed }: PassedWait, { changes }: ReferenceHis
 }
 
 function wasAbsent({ key, began, passed }: PassedWait, reference: ReferenceHistory): boolean {
-  const closed = lifetimesUnder(reference, key).findLast(({ created }) => created.moment.order < began.order);
+  const closed = lifetimesUnder(reference, key).findLast(({ created }) => created.timestamp.order < began.order);
   if (closed === undefined) return true;
-  return closed.deleted !== null && closed.deleted.moment.order < passed.order;
+  return closed.deleted !== null && closed.deleted.timestamp.order < passed.order;
 }
 
 function checkRounds({ holdings }: RecipeHistory, reference: ReferenceHistory): Violation | null {
@@ -47,8 +47,8 @@ function checkRounds({ holdings }: RecipeHistory, reference: ReferenceHistory): 
     const lifetimes = lifetimesUnder(reference, prefix);
     for (const entry of barrierEntries) {
       const met = lifetimes.some(
-        ({ created: { revision, moment } }) =>
-          revision >= entry.fence && moment.order < entry.granted.order && countAt(lifetimes, revision) >= PARTIES,
+        ({ created: { revision, timestamp } }) =>
+          revision >= entry.fence && timestamp.order < entry.granted.order && countAt(lifetimes, revision) >= PARTIES,
       );
       if (!met) return violation(NAME, `${holdingText(entry)} passed before ${PARTIES} parties had arrived`);
     }

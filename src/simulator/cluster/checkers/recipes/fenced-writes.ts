@@ -16,7 +16,7 @@ export const fencedWrites: RecipeChecker = {
     for (const resourceWrites of groupBy(writes, ({ holding }) => holding.resource).values()) {
       const superseded = new Set<FencedWrite["holding"]>();
       let last: FencedWrite["holding"] | null = null;
-      for (const { holding, accepted, prompt, moment } of resourceWrites) {
+      for (const { holding, accepted, prompt, timestamp } of resourceWrites) {
         if (accepted) {
           if (superseded.has(holding) && last !== holding && last !== null) {
             const sentence = `a write of ${holdingText(holding)} was accepted after a write of ${holdingText(last)}`;
@@ -25,7 +25,7 @@ export const fencedWrites: RecipeChecker = {
           if (last !== null && last !== holding) superseded.add(last);
           last = holding;
         } else if (prompt && !holding.clockStopped) {
-          const sentence = `a write of ${holdingText(holding)} was refused at ${moment.at} ms, although it held the lock`;
+          const sentence = `a write of ${holdingText(holding)} was refused at ${timestamp.at} ms, although it held the lock`;
           return violation(NAME, sentence, holdingTable(last === null ? [holding] : [last, holding]));
         }
       }

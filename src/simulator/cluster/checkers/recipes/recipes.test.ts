@@ -26,7 +26,7 @@ suite("recipe checkers", () => {
     const builder = new RecipeHistoryBuilder();
     const first = builder.granted("p0.1", A, builder.put(A));
     const second = builder.put(B);
-    builder.history.writes.push({ holding: first, moment: builder.tick(), accepted: true, prompt: true });
+    builder.history.writes.push({ holding: first, timestamp: builder.tick(), accepted: true, prompt: true });
     builder.ended(first);
     builder.delete(A);
     builder.granted("p1.1", B, second);
@@ -96,9 +96,9 @@ suite("recipe checkers", () => {
   test("detects a rejected write that was made immediately after checking the lock", () => {
     const builder = new RecipeHistoryBuilder();
     const holding = builder.granted("p0.1", A, builder.put(A));
-    builder.history.writes.push({ holding, moment: builder.tick(), accepted: false, prompt: false });
+    builder.history.writes.push({ holding, timestamp: builder.tick(), accepted: false, prompt: false });
     assert.equal(check(fencedWrites, builder), "nothing");
-    builder.history.writes.push({ holding, moment: builder.tick(), accepted: false, prompt: true });
+    builder.history.writes.push({ holding, timestamp: builder.tick(), accepted: false, prompt: true });
     assert.match(check(fencedWrites, builder), /was refused at/);
   });
 

@@ -16,7 +16,7 @@ interface AppliedRequest {
 
 export function existsOrder(calls: readonly Call[]): boolean {
   const remaining = calls.filter((call) => isSuccessfulKv(call) || isUnknown(call));
-  const newest = Math.max(1, ...remaining.map(({ outcome }) => (outcome?.type === "answered" ? outcome.revision : 1)));
+  const newest = Math.max(1, ...remaining.map(({ outcome }) => (outcome?.type === "succeeded" ? outcome.revision : 1)));
   return tryAll(remaining, [], newest);
 }
 
@@ -54,7 +54,7 @@ function isPossible(prefix: readonly AppliedRequest[], request: KvRequest, befor
 }
 
 function matchesResponse(prefix: readonly AppliedRequest[], { request, outcome }: Call, before: number): boolean {
-  if (outcome?.type !== "answered" || !isKvRequest(request)) return false;
+  if (outcome?.type !== "succeeded" || !isKvRequest(request)) return false;
   const store = replay(prefix);
   store.skipTo(before);
   const applied = store.apply(request);

@@ -17,7 +17,7 @@ import type {
 import { isKvRequest } from "../client-calls.ts";
 import { PlainStore } from "./plain-store.ts";
 
-type WithoutTime<Message> = Message extends unknown ? Omit<Message, "moment"> : never;
+type WithoutTime<Message> = Message extends unknown ? Omit<Message, "timestamp"> : never;
 
 export class HistoryBuilder {
   /** The current time in milliseconds. Each event advances it by 1, and tests may set it directly. */
@@ -63,7 +63,7 @@ export class HistoryBuilder {
     const outcome: Outcome =
       result === null
         ? { type: "refused", code: 3, message: "refused" }
-        : { type: "answered", revision: this.store.revision, result };
+        : { type: "succeeded", revision: this.store.revision, result };
     this.#effects.set(call, outcome);
   }
 
@@ -89,7 +89,7 @@ export class HistoryBuilder {
   /** Records a call with the given response, without applying it to the store. */
   fakeCall(client: number, request: ClientRequest, revision: number, result: ClientResult, member: bigint = 1n): Call {
     const call = this.invoke(client, request, member);
-    this.return(call, { type: "answered", revision, result });
+    this.return(call, { type: "succeeded", revision, result });
     return call;
   }
 
@@ -133,7 +133,7 @@ export class HistoryBuilder {
   }
 
   deliver({ messages }: WatchRecord, message: WithoutTime<WatchMessage>): void {
-    messages.push({ ...message, moment: this.tick() });
+    messages.push({ ...message, timestamp: this.tick() });
   }
 
   /** Returns all events of revisions `from` to `to`, inclusive, without previous versions. */
@@ -144,7 +144,7 @@ export class HistoryBuilder {
   }
 
   writeGuarded(lock: string, client: number, fence: number, accepted: boolean): void {
-    this.guardedWrites.push({ lock, client, fence, accepted, moment: this.tick() });
+    this.guardedWrites.push({ lock, client, fence, accepted, timestamp: this.tick() });
   }
 
   #apply(request: ClientRequest): ClientResult | null {

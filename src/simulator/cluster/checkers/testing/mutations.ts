@@ -7,7 +7,7 @@ import type { Call, Outcome } from "../../history.ts";
 import { hasChanged, isSerializable, isSuccessfulKv, isUnknown, type SuccessfulKvCall } from "../client-calls.ts";
 import type { RandomHistory } from "./random-history.ts";
 
-type SuccessfulOutcome = Extract<Outcome, { type: "answered" }>;
+type SuccessfulOutcome = Extract<Outcome, { type: "succeeded" }>;
 
 export type Mutation = (history: RandomHistory, random: SeededRandom) => RandomHistory | null;
 
@@ -137,7 +137,7 @@ export const responseMutations: Readonly<Record<string, Mutation>> = {
     const [kv] = read.outcome.result.result.kvs;
     const writer = history.history.calls.find(
       (call) =>
-        call.outcome?.type === "answered" &&
+        call.outcome?.type === "succeeded" &&
         hasChanged(call.outcome.result) &&
         call.outcome.revision === kv?.modRevision,
     );
@@ -149,7 +149,7 @@ export const responseMutations: Readonly<Record<string, Mutation>> = {
     const [kv] = read.outcome.result.result.kvs;
     const writer = history.history.calls.find(
       (call) =>
-        call.outcome?.type === "answered" &&
+        call.outcome?.type === "succeeded" &&
         hasChanged(call.outcome.result) &&
         call.outcome.revision === kv?.modRevision,
     );

@@ -186,7 +186,7 @@ class HistoryGenerator {
     if (call === null) return;
     call.returned = this.#tick();
     call.outcome = outcome;
-    if (outcome.type !== "answered") return;
+    if (outcome.type !== "succeeded") return;
     const { result, revision } = outcome;
     if (result.type === "leaseGrant" && call.request.type === "leaseGrant") client.lease = call.request.id;
     if (result.type === "leaseRevoke" || (result.type === "leaseKeepAlive" && result.ttl === 0)) client.lease = null;
@@ -196,9 +196,9 @@ class HistoryGenerator {
   }
 
   #timeOut(client: Client, call: Call): void {
-    const moment = this.#tick();
+    const timestamp = this.#tick();
     client.call = null;
-    call.returned = moment;
+    call.returned = timestamp;
     call.outcome = { type: "unknown", message: "timed out" };
     if (this.#random.chance(0.3)) this.#perform(client, call);
     else if (this.#random.chance(0.5)) this.#lost.push(call);
@@ -214,8 +214,8 @@ class HistoryGenerator {
   #perform(client: Client, call: Call): Outcome {
     const { request } = call;
     if (isKvRequest(request)) return this.#performKv(client, request);
-    const success = (result: Extract<Outcome, { type: "answered" }>["result"]): Outcome => ({
-      type: "answered",
+    const success = (result: Extract<Outcome, { type: "succeeded" }>["result"]): Outcome => ({
+      type: "succeeded",
       revision: this.#store.revision,
       result,
     });
@@ -249,7 +249,7 @@ class HistoryGenerator {
     if (isSerializable(request) && request.type === "range") {
       const revision = this.#applied.get(client.member) ?? 1;
       const result = this.#store.range({ ...request.request, revision });
-      return { type: "answered", revision, result: { type: "range", result } };
+      return { type: "succeeded", revision, result: { type: "range", result } };
     }
     const lease = request.type === "put" ? request.request.lease : this.#leaseOfLock(request);
     if (lease !== 0n && this.#lease(lease) === null) return refused(5, "requested lease not found");
@@ -257,7 +257,7 @@ class HistoryGenerator {
     const applied = this.#store.apply(request);
     if (applied === null) return refused(3, "key not found");
     this.#commit(applied.events, null);
-    return { type: "answered", revision: applied.revision, result: applied.result };
+    return { type: "succeeded", revision: applied.revision, result: applied.result };
   }
 
   #leaseOfLock(request: KvRequest): bigint {
@@ -313,7 +313,7 @@ class HistoryGenerator {
   #writeGuarded(client: Client, { lock, revision }: { readonly lock: string; readonly revision: number }): void {
     const newest = this.#fences.get(lock) ?? 0;
     const accepted = revision >= newest;
-    this.#guardedWrites.push({ lock, client: client.id, fence: revision, moment: this.#tick(), accepted });
+    this.#guardedWrites.push({ lock, client: client.id, fence: revision, timestamp: this.#tick(), accepted });
     if (accepted) this.#fences.set(lock, revision);
     else client.fence = null;
   }

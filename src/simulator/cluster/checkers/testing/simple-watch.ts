@@ -10,8 +10,8 @@ export class SimpleWatch {
   next: number;
   #isCanceled = false;
 
-  constructor(record: Omit<WatchRecord, "messages" | "ended">, moment: EventTime, revision: number) {
-    this.record = { ...record, messages: [{ type: "created", moment, revision }], ended: null };
+  constructor(record: Omit<WatchRecord, "messages" | "ended">, timestamp: EventTime, revision: number) {
+    this.record = { ...record, messages: [{ type: "created", timestamp, revision }], ended: null };
     this.next = record.startRevision > 0 ? record.startRevision : revision + 1;
   }
 
@@ -24,13 +24,13 @@ export class SimpleWatch {
     upTo: number,
     compacted: number,
     random: SeededRandom,
-    moment: () => EventTime,
+    timestamp: () => EventTime,
   ): void {
     if (this.#isCanceled) return;
     const { messages, prevKv } = this.record;
     if (this.next < compacted) {
       this.#isCanceled = true;
-      messages.push({ type: "canceled", moment: moment(), revision: 0, compactRevision: compacted, reason: "" });
+      messages.push({ type: "canceled", timestamp: timestamp(), revision: 0, compactRevision: compacted, reason: "" });
       return;
     }
     if (upTo < this.next) return;
@@ -39,7 +39,7 @@ export class SimpleWatch {
       .flatMap((change) => change.events.filter((event) => this.#isWatched(event)));
     this.next = upTo + 1;
     if (events.length === 0) {
-      if (random.chance(0.3)) messages.push({ type: "progress", moment: moment(), revision: upTo });
+      if (random.chance(0.3)) messages.push({ type: "progress", timestamp: timestamp(), revision: upTo });
       return;
     }
     const delivered = events.map((event): WatchEvent => {
@@ -52,9 +52,9 @@ export class SimpleWatch {
     const rest = delivered.slice(cut);
     if (last !== undefined) {
       const fragment = rest[0]?.kv.modRevision === last;
-      messages.push({ type: "events", moment: moment(), revision: last, fragment, events: first });
+      messages.push({ type: "events", timestamp: timestamp(), revision: last, fragment, events: first });
     }
-    messages.push({ type: "events", moment: moment(), revision: upTo, fragment: false, events: rest });
+    messages.push({ type: "events", timestamp: timestamp(), revision: upTo, fragment: false, events: rest });
   }
 
   #isWatched(event: WatchEvent): boolean {

@@ -54,8 +54,8 @@ function violatedProperty(
   return null;
 }
 
-const twoDatabaseTransfer = (told: Transfer["reported"]): Transfer =>
-  transfer("t1", told, { database: "vault0", writes: { a: -5 } }, { database: "vault1", writes: { b: 5 } });
+const twoDatabaseTransfer = (reported: Transfer["reported"]): Transfer =>
+  transfer("t1", reported, { database: "vault0", writes: { a: -5 } }, { database: "vault1", writes: { b: 5 } });
 
 test("accepts a transaction that committed in all participants or in none, as reported", () => {
   const one = twoDatabaseTransfer("committed");

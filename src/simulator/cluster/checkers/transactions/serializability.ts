@@ -20,8 +20,8 @@ interface Dependency {
 export const serializability: TransactionChecker = {
   name: NAME,
   source: "docs/guide/transactions.md; Adya 1999, PL-3 (nothing uncommitted is read, no circle of direct dependencies)",
-  check(history, truth) {
-    const commitLogs = commitsByParticipant(history, truth);
+  check(history, reference) {
+    const commitLogs = commitsByParticipant(history, reference);
     const written = new Set(commitLogs.flatMap(({ commits }) => commits.map(({ name }) => name)));
     const committed = new Map(
       history.transfers

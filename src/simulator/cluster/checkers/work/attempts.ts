@@ -17,9 +17,9 @@ const DEAD = /^queue\/[^/]+\/\/x\//;
 export const attempts: WorkChecker = {
   name: NAME,
   source: "client/work/queue/claimer.ts; Amazon SQS, maxReceiveCount",
-  check({ deliveries: given, attempts: maxAttempts }, truth) {
+  check({ deliveries: given, attempts: maxAttempts }, reference) {
     const deadLetters = groupBy(
-      lifetimesUnder(truth, "queue/").filter(({ key }) => DEAD.test(key)),
+      lifetimesUnder(reference, "queue/").filter(({ key }) => DEAD.test(key)),
       ({ key }) => tokenOf(key),
     );
     for (const [token, deliveries] of groupBy(given, (delivery) => delivery.token)) {
@@ -35,7 +35,9 @@ export const attempts: WorkChecker = {
         if (delivery.attempt > before.attempt) continue;
         const wasDead = deadLetters
           .get(token)
-          ?.some(({ created: { moment } }) => moment.order > before.at.order && moment.order < delivery.at.order);
+          ?.some(
+            ({ created: { timestamp } }) => timestamp.order > before.at.order && timestamp.order < delivery.at.order,
+          );
         if (wasDead !== true)
           return violation(NAME, `${deliveryText(delivery)} has no higher attempt number than ${deliveryText(before)}`);
       }

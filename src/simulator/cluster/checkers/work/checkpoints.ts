@@ -21,14 +21,14 @@ interface Checkpoint extends Put {
 export const checkpoints: WorkChecker = {
   name: NAME,
   source: "client/work/tasks/attempt.ts; Temporal, activity heartbeats",
-  check(history, truth) {
-    const stored = checkpointsIn(truth);
-    return checkSteps(stored) ?? checkHolders(history, truth, stored) ?? checkResumption(history, stored);
+  check(history, reference) {
+    const stored = checkpointsIn(reference);
+    return checkSteps(stored) ?? checkHolders(history, reference, stored) ?? checkResumption(history, stored);
   },
 };
 
-function checkpointsIn(truth: ReferenceHistory): Checkpoint[] {
-  return putsUnder(truth, "task/").flatMap((put) => {
+function checkpointsIn(reference: ReferenceHistory): Checkpoint[] {
+  return putsUnder(reference, "task/").flatMap((put) => {
     const [, type = "", part = ""] = CHECKPOINT.exec(put.key) ?? [];
     if (type === "") return [];
     const { step, run } = JSON.parse(put.value) as { readonly step: number; readonly run: number };
@@ -52,12 +52,16 @@ function checkSteps(stored: readonly Checkpoint[]): Violation | null {
   return null;
 }
 
-function checkHolders({ runs }: WorkHistory, truth: ReferenceHistory, stored: readonly Checkpoint[]): Violation | null {
-  const histories = taskHistories(truth);
+function checkHolders(
+  { runs }: WorkHistory,
+  reference: ReferenceHistory,
+  stored: readonly Checkpoint[],
+): Violation | null {
+  const histories = taskHistories(reference);
   const claims = new Map(
-    [...new Set(runs.map(({ type }) => type))].map((type) => [type, new Claims(truth, `task/${type}//`)]),
+    [...new Set(runs.map(({ type }) => type))].map((type) => [type, new Claims(reference, `task/${type}//`)]),
   );
-  const guarded = putsUnder(truth, GUARDED_PREFIX).filter(({ key }) =>
+  const guarded = putsUnder(reference, GUARDED_PREFIX).filter(({ key }) =>
     runs.some(({ type }) => key.startsWith(`${GUARDED_PREFIX}${type}/`)),
   );
   for (const { key, revision, run: index } of [
@@ -93,8 +97,8 @@ function checkResumption({ runs }: WorkHistory, stored: readonly Checkpoint[]): 
         `${runText(run)} started from checkpoint ${run.from}, but checkpoint ${latest} was already stored`,
       );
     const wasStored = stored.some(
-      ({ name, step, moment }) =>
-        name === `${run.type} ${run.id}` && step === run.from && moment.order < run.began.order,
+      ({ name, step, timestamp }) =>
+        name === `${run.type} ${run.id}` && step === run.from && timestamp.order < run.began.order,
     );
     if (run.from > 0 && !wasStored)
       return violation(NAME, `${runText(run)} started from checkpoint ${run.from}, which was never stored`);

@@ -23,13 +23,13 @@ const NAME = "only holders acknowledge";
 export const holders: WorkChecker = {
   name: NAME,
   source: "client/work/queue/claim.ts, delivery.ts; Kleppmann 2016, fencing tokens",
-  check(history, truth) {
-    const done = putsUnder(truth, DONE_PREFIX);
-    const rejected = putsUnder(truth, REJECTED_PREFIX);
+  check(history, reference) {
+    const done = putsUnder(reference, DONE_PREFIX);
+    const rejected = putsUnder(reference, REJECTED_PREFIX);
     const queues = new Set(history.deliveries.map(({ queue }) => queue));
     for (const queue of queues) {
-      const claims = new Claims(truth, `queue/${queue}//`);
-      const guarded = putsUnder(truth, `${GUARDED_PREFIX}${queue}/`);
+      const claims = new Claims(reference, `queue/${queue}//`);
+      const guarded = putsUnder(reference, `${GUARDED_PREFIX}${queue}/`);
       for (const put of [...done, ...rejected, ...guarded]) {
         const delivery = history.deliveries[Number(put.value)];
         if (delivery?.queue !== queue) continue;
@@ -74,7 +74,7 @@ function checkOutcomes(
       );
     }
     if (delivery.outcome !== "acknowledged") continue;
-    if (put === undefined || (delivery.settled !== null && put.moment.order > delivery.settled.order)) {
+    if (put === undefined || (delivery.settled !== null && put.timestamp.order > delivery.settled.order)) {
       return violation(
         NAME,
         `${deliveryText(delivery)}: its ${action} was reported as successful, but was not committed by then`,

@@ -17,11 +17,11 @@ const NAME = "message groups are delivered in order";
 export const keyOrder: WorkChecker = {
   name: NAME,
   source: "client/work/queue/queue.ts, sender.ts; Amazon SQS, message groups",
-  check({ sends, deliveries: given }, truth) {
+  check({ sends, deliveries: given }, reference) {
     const groupedSends = sends.filter(({ key, isDelayed }) => key !== null && !isDelayed);
     const deliveries = new Map<number, DeliveryRecord>();
     for (const delivery of given) if (!deliveries.has(delivery.number)) deliveries.set(delivery.number, delivery);
-    const lifetimes = firstLifetimes(truth);
+    const lifetimes = firstLifetimes(reference);
     for (const ofKey of groupBy(groupedSends, ({ queue, key }) => `${queue} ${key}`).values()) {
       const known = ofKey.filter(({ outcome, isDuplicate }) => outcome === "acknowledged" && !isDuplicate);
       for (const later of ofKey) {
@@ -44,13 +44,13 @@ function isBefore({ returned }: Send, { invoked }: Send): boolean {
 
 function isStillQueued(lifetimes: ReadonlyMap<string, KeyLifetime>, { token }: Send, { at }: DeliveryRecord): boolean {
   const lifetime = lifetimes.get(token ?? "");
-  return lifetime !== undefined && (lifetime.deleted === null || lifetime.deleted.moment.order > at.order);
+  return lifetime !== undefined && (lifetime.deleted === null || lifetime.deleted.timestamp.order > at.order);
 }
 
 /** Returns the lifetime of each message's first key in its group, by message ID. */
-function firstLifetimes(truth: ReferenceHistory): ReadonlyMap<string, KeyLifetime> {
+function firstLifetimes(reference: ReferenceHistory): ReadonlyMap<string, KeyLifetime> {
   const lifetimes = new Map<string, KeyLifetime>();
-  for (const lifetime of lifetimesUnder(truth, "queue/")) {
+  for (const lifetime of lifetimesUnder(reference, "queue/")) {
     if (!/^queue\/[^/]+\/\/k\//.test(lifetime.key)) continue;
     const token = tokenOf(lifetime.key);
     if (!lifetimes.has(token)) lifetimes.set(token, lifetime);

@@ -14,15 +14,15 @@ export interface Put {
   readonly key: ByteString;
   readonly value: ByteString;
   readonly revision: number;
-  readonly moment: EventTime;
+  readonly timestamp: EventTime;
 }
 
 /** Returns all puts of keys under `prefix`, in commit order. */
 export function putsUnder({ changes }: ReferenceHistory, prefix: ByteString): Put[] {
-  return changes.flatMap(({ revision, events, committed: moment }) =>
+  return changes.flatMap(({ revision, events, committed: timestamp }) =>
     events
       .filter(({ type, kv }) => type === "put" && kv.key.startsWith(prefix))
-      .map(({ kv: { key, value } }) => ({ key, value, revision, moment })),
+      .map(({ kv: { key, value } }) => ({ key, value, revision, timestamp })),
   );
 }
 
@@ -36,10 +36,10 @@ export class Claims {
   readonly #attemptRevisions: ReadonlyMap<ByteString, readonly number[]>;
 
   /** @param prefix the queue's key prefix, such as `queue/mail//` or `task/job//` */
-  constructor(truth: ReferenceHistory, prefix: ByteString) {
-    this.#claims = lifetimesUnder(truth, `${prefix}c/`);
+  constructor(reference: ReferenceHistory, prefix: ByteString) {
+    this.#claims = lifetimesUnder(reference, `${prefix}c/`);
     const attemptRevisions = new Map<ByteString, number[]>();
-    for (const { key, revision } of putsUnder(truth, `${prefix}a/`)) {
+    for (const { key, revision } of putsUnder(reference, `${prefix}a/`)) {
       const token = tokenOf(key);
       attemptRevisions.set(token, [...(attemptRevisions.get(token) ?? []), revision]);
     }

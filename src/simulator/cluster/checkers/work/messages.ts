@@ -19,9 +19,9 @@ const MESSAGE_KEY = /^queue\/([^/]+)\/\/[mkdx]\//;
 export const messages: WorkChecker = {
   name: NAME,
   source: "client/work/queue/queue.ts; docs/internals/work.md",
-  check(history, truth) {
+  check(history, reference) {
     const locations = new MessageLocations();
-    return locations.replay(history, truth) ?? checkSends(history, locations) ?? checkDeliveries(history);
+    return locations.replay(history, reference) ?? checkSends(history, locations) ?? checkDeliveries(history);
   },
 };
 

@@ -11,9 +11,9 @@ const NAME = "one consumer at a time";
 export const oneHolder: WorkChecker = {
   name: NAME,
   source: "client/work/queue/delivery.ts, message-group.ts",
-  check({ holdings }, truth) {
+  check({ holdings }, reference) {
     // A group's claim outlives its individual deliveries, so the notification check covers only ungrouped messages.
     const claims = holdings.filter(({ resource }) => resource.startsWith("message "));
-    return findOverlap(NAME, holdings) ?? findLateAbort(NAME, claims, truth);
+    return findOverlap(NAME, holdings) ?? findLateAbort(NAME, claims, reference);
   },
 };

@@ -12,13 +12,13 @@ const NAME = "each occurrence fires once";
 export const schedules: WorkChecker = {
   name: NAME,
   source: "client/work/schedules/schedules.ts; Kubernetes CronJob limitations",
-  check({ schedules: puts }, truth) {
-    const times = [...taskHistories(truth).values()]
+  check({ schedules: puts }, reference) {
+    const times = [...taskHistories(reference).values()]
       .filter(({ type, id }) => type === TICK && id.startsWith(`${EVERY}@`))
       .map(({ id }) => Number(id.slice(EVERY.length + 1)))
       .sort((a, b) => a - b);
     // A put with an unknown outcome may have restarted the schedule at any time.
-    if (puts.length === 0 || puts.some(({ outcome }) => outcome === "unknown" || outcome === "under way")) return null;
+    if (puts.length === 0 || puts.some(({ outcome }) => outcome === "unknown" || outcome === "in flight")) return null;
     const first = Math.max(...puts.map((put) => put.first ?? 0));
     const [{ everyMs }] = puts as [(typeof puts)[number]];
     const fired = times.filter((time) => time >= first);

@@ -20,9 +20,9 @@ export interface RecordPut extends Put {
 const RECORD = /^task\/([^/]+)\/\/t\/(.*)$/;
 
 /** Returns the history of each task, keyed by `<type> <id>`. */
-export function taskHistories(truth: ReferenceHistory): ReadonlyMap<string, TaskHistory> {
+export function taskHistories(reference: ReferenceHistory): ReadonlyMap<string, TaskHistory> {
   const histories = new Map<string, TaskHistory & { readonly records: RecordPut[] }>();
-  for (const put of putsUnder(truth, "task/")) {
+  for (const put of putsUnder(reference, "task/")) {
     const [, type = "", part = ""] = RECORD.exec(put.key) ?? [];
     if (type === "") continue;
     const id = decodeURIComponent(part);

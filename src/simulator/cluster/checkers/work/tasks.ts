@@ -16,12 +16,12 @@ type TaskHistories = ReadonlyMap<string, TaskHistory>;
 export const tasks: WorkChecker = {
   name: NAME,
   source: "client/work/tasks/tasks.ts; docs/internals/work.md",
-  check(history, truth) {
-    const histories = taskHistories(truth);
+  check(history, reference) {
+    const histories = taskHistories(reference);
     return (
       checkRecords(histories) ??
       checkSubmissions(history, histories) ??
-      checkEffects(histories, truth) ??
+      checkEffects(histories, reference) ??
       checkReportedOutcomes(history, histories) ??
       checkRuns(history, histories)
     );
@@ -43,7 +43,7 @@ function checkSubmissions({ submissions }: WorkHistory, histories: TaskHistories
   for (const { type, id, program, outcome, returned } of submissions) {
     if (outcome !== "acknowledged" || returned === null) continue;
     const [open] = histories.get(`${type} ${id}`)?.records ?? [];
-    if (open !== undefined && open.moment.order < returned.order) continue;
+    if (open !== undefined && open.timestamp.order < returned.order) continue;
     return violation(
       NAME,
       `the submission of task ${id} of ${type} by ${program} was acknowledged before it was stored`,
@@ -52,9 +52,9 @@ function checkSubmissions({ submissions }: WorkHistory, histories: TaskHistories
   return null;
 }
 
-function checkEffects(histories: TaskHistories, truth: ReferenceHistory): Violation | null {
+function checkEffects(histories: TaskHistories, reference: ReferenceHistory): Violation | null {
   const written = new Set<string>();
-  for (const { key, value, revision } of putsUnder(truth, EFFECT_PREFIX)) {
+  for (const { key, value, revision } of putsUnder(reference, EFFECT_PREFIX)) {
     const [type = "", id = ""] = key.slice(EFFECT_PREFIX.length).split("/");
     const end = endOf(histories, type, id);
     if (written.has(key)) return violation(NAME, `${key} was written again at ${revision}`);
@@ -73,7 +73,7 @@ function checkEffects(histories: TaskHistories, truth: ReferenceHistory): Violat
 function checkReportedOutcomes({ ends, cancellations }: WorkHistory, histories: TaskHistories): Violation | null {
   for (const { type, id, program, state, run, at } of ends) {
     const end = endOf(histories, type, id);
-    if (end?.state === state && end.run === run && end.moment.order < at.order) continue;
+    if (end?.state === state && end.run === run && end.timestamp.order < at.order) continue;
     return violation(
       NAME,
       `${program} saw task ${id} as ${state} by run ${run}, but it is ${end?.state} by ${end?.run}`,
@@ -82,8 +82,8 @@ function checkReportedOutcomes({ ends, cancellations }: WorkHistory, histories: 
   for (const { type, id, program, wasOpen, invoked, returned } of cancellations) {
     const end = endOf(histories, type, id);
     const isCorrect = wasOpen
-      ? end === undefined || end.moment.order > invoked.order
-      : end !== undefined && end.moment.order < returned.order;
+      ? end === undefined || end.timestamp.order > invoked.order
+      : end !== undefined && end.timestamp.order < returned.order;
     if (isCorrect) continue;
     return violation(
       NAME,

@@ -15,7 +15,7 @@ import { tasks } from "./tasks.ts";
 import { WorkHistoryBuilder } from "./testing/history-builder.ts";
 
 function violationOf(checker: WorkChecker, builder: WorkHistoryBuilder): string {
-  return checker.check(builder.history, builder.truth)?.message ?? "nothing";
+  return checker.check(builder.history, builder.reference)?.message ?? "nothing";
 }
 
 suite("queue, task and schedule checkers", () => {
@@ -27,7 +27,7 @@ suite("queue, task and schedule checkers", () => {
     const run = builder.startRun();
     builder.commit(["task/job//h/t0", '{"step":1,"run":0}']);
     builder.commit(["task/job//t/t0", '{"state":"done","result":{"run":0}}'], ["effect/job/t0", `${run.index}`]);
-    const at = builder.moment();
+    const at = builder.timestamp();
     builder.history.ends.push({ type: "job", id: "t0", program: "p0.1", state: "done", run: 0, at });
     for (const checker of workCheckers) assert.equal(violationOf(checker, builder), "nothing", checker.name);
   });
@@ -83,7 +83,7 @@ suite("queue, task and schedule checkers", () => {
     Object.assign(misreported.deliver(misreported.send()), {
       action: "ack",
       outcome: "acknowledged",
-      settled: misreported.moment(),
+      settled: misreported.timestamp(),
     });
     assert.match(violationOf(holders, misreported), /its ack was reported as successful, but was not committed/);
   });
@@ -101,7 +101,7 @@ suite("queue, task and schedule checkers", () => {
         limit: 1,
         shares: false,
         ordered: false,
-        granted: builder.moment(),
+        granted: builder.timestamp(),
         heldWhenGranted: true,
         ended: null,
         clockStopped: false,
@@ -118,7 +118,7 @@ suite("queue, task and schedule checkers", () => {
     const second = builder.send({ key: "k" });
     builder.deliver(second);
     assert.match(violationOf(keyOrder, builder), /message 1 .* came before message 0/);
-    first.returned = builder.moment();
+    first.returned = builder.timestamp();
     assert.equal(violationOf(keyOrder, builder), "nothing");
   });
 
@@ -170,13 +170,13 @@ suite("queue, task and schedule checkers", () => {
 
   test("detect an acknowledged submission that was not stored, and a misreported task outcome", () => {
     const builder = new WorkHistoryBuilder();
-    const [invoked, returned] = [builder.moment(), builder.moment()];
+    const [invoked, returned] = [builder.timestamp(), builder.timestamp()];
     const submission = { type: "job", id: "t0", program: "p0.1", invoked, returned, isDuplicate: false };
     builder.history.submissions.push({ ...submission, outcome: "acknowledged" });
     assert.match(violationOf(tasks, builder), /was acknowledged before it was stored/);
     const misreported = new WorkHistoryBuilder();
     misreported.submit();
-    const at = misreported.moment();
+    const at = misreported.timestamp();
     misreported.history.ends.push({ type: "job", id: "t0", program: "p0.1", state: "done", run: 0, at });
     assert.match(violationOf(tasks, misreported), /saw task t0 as done/);
   });
@@ -198,7 +198,7 @@ suite("queue, task and schedule checkers", () => {
     forgotten.submit();
     const first = forgotten.startRun();
     forgotten.commit(["task/job//h/t0", '{"step":1,"run":0}']);
-    first.checkpoints.push({ step: 1, returned: forgotten.moment(), outcome: "acknowledged" });
+    first.checkpoints.push({ step: 1, returned: forgotten.timestamp(), outcome: "acknowledged" });
     forgotten.startRun({ attempt: 2 });
     assert.match(violationOf(checkpoints, forgotten), /started from checkpoint 0, but checkpoint 1 was already stored/);
   });

@@ -30,11 +30,11 @@ export class WorkHistoryBuilder {
     };
   #now = 0;
 
-  get truth(): ReferenceHistory {
+  get reference(): ReferenceHistory {
     return { changes: this.changes, leases: [], compactions: [] };
   }
 
-  moment(): EventTime {
+  timestamp(): EventTime {
     this.#now += 1;
     return { at: this.#now, order: this.#now };
   }
@@ -71,14 +71,14 @@ export class WorkHistoryBuilder {
       };
       return { type: value === null ? "delete" : "put", kv, prevKv: null };
     });
-    this.changes.push({ revision, events, index: revision, committed: this.moment(), revokedLease: null });
+    this.changes.push({ revision, events, index: revision, committed: this.timestamp(), revokedLease: null });
     return revision;
   }
 
   /** Stores a message and records its send, which is acknowledged by default. */
   send(overrides: Partial<Send> = {}): Send {
     const number = this.history.sends.length;
-    const invoked = this.moment();
+    const invoked = this.timestamp();
     const key = overrides.key ?? null;
     this.commit([
       key === null ? WorkHistoryBuilder.messageKey(number) : WorkHistoryBuilder.groupKey(key, number),
@@ -96,8 +96,8 @@ export class WorkHistoryBuilder {
       key: null,
       id: null,
       isDelayed: false,
-      invoked: this.moment(),
-      returned: this.moment(),
+      invoked: this.timestamp(),
+      returned: this.timestamp(),
       outcome: "acknowledged",
       token: null,
       isDuplicate: false,
@@ -120,11 +120,11 @@ export class WorkHistoryBuilder {
       program: "p1.1",
       attempt: 1,
       fence,
-      at: this.moment(),
+      at: this.timestamp(),
       settling: null,
       settled: null,
       action: null,
-      outcome: "under way",
+      outcome: "in flight",
       ...overrides,
     };
     this.history.deliveries.push(delivery);
@@ -136,14 +136,14 @@ export class WorkHistoryBuilder {
     const { index, number, key } = delivery;
     const message = key === null ? WorkHistoryBuilder.messageKey(number) : WorkHistoryBuilder.groupKey(key, number);
     delivery.action = "ack";
-    delivery.settling = this.moment();
+    delivery.settling = this.timestamp();
     this.commit(
       [message, null],
       [WorkHistoryBuilder.claimKey(number), null],
       [`done/mail/${index}`, `${index}`],
       ...more,
     );
-    delivery.settled = this.moment();
+    delivery.settled = this.timestamp();
     delivery.outcome = "acknowledged";
   }
 
@@ -156,7 +156,7 @@ export class WorkHistoryBuilder {
       program: "p1.1",
       attempt: 1,
       fence: this.commit([`task/job//c/00/${WorkHistoryBuilder.messageId(0)}`, "p1.1"]),
-      began: this.moment(),
+      began: this.timestamp(),
       from: 0,
       checkpoints: [],
       ...overrides,

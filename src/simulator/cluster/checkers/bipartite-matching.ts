@@ -3,7 +3,7 @@
  *
  * @returns for each element of `left`, its match in `right`, or null if it is unmatched
  */
-export function assign<Left, Right>(
+export function maximumMatching<Left, Right>(
   left: readonly Left[],
   right: readonly Right[],
   fits: (left: Left, right: Right) => boolean,
