@@ -9,10 +9,10 @@ import type { TargetedScenarioName } from "../../src/server/consensus/testing/ta
 export type EngineProfileName =
   | "lost writes"
   | "stalled disks"
-  | "leases at their ends"
-  | "reads of old leaders"
-  | "tails of old leaders"
-  | "members that change";
+  | "leader lease expiry"
+  | "stale leader reads"
+  | "uncommitted log tails"
+  | "reconfigurations";
 
 const profiles: Readonly<Record<EngineProfileName, (plan: SwarmPlan) => SwarmPlan>> = {
   /**
@@ -38,16 +38,16 @@ const profiles: Readonly<Record<EngineProfileName, (plan: SwarmPlan) => SwarmPla
     phase2: null,
   }),
 
-  "leases at their ends": (plan) => ({
+  "leader lease expiry": (plan) => ({
     ...withScenarios(plan, ["leaseAfterRestart", "delayedHeartbeats", "delayedTransfer"]),
     leaseReads: true,
   }),
-  "reads of old leaders": (plan) => ({
+  "stale leader reads": (plan) => ({
     ...withScenarios(plan, ["delayedHeartbeats", "staleLeader"]),
     leaseReads: false,
   }),
-  "tails of old leaders": (plan) => withScenarios(plan, ["figureEight", "crashDuringTruncation"]),
-  "members that change": (plan) => ({
+  "uncommitted log tails": (plan) => withScenarios(plan, ["figureEight", "crashDuringTruncation"]),
+  reconfigurations: (plan) => ({
     ...withScenarios(plan, ["earlyReconfiguration", "massReplacement"]),
     joiners: 2,
     reconfigurations: true,

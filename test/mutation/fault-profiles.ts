@@ -24,34 +24,34 @@ import { type FaultProfile, QUIET } from "./fault-profile.ts";
 
 export type ProfileName =
   | FastPathProfileName
-  | "any life"
+  | "default"
   | "calls"
   | "power failures"
-  | "rotten disks"
-  | "rotten logs"
+  | "disk corruption"
+  | "log corruption"
   | "short logs"
   | "failing syncs"
   | "full disks"
-  | "leaders that fall"
-  | "impatient members"
-  | "late members"
-  | "broken transfers"
+  | "leader failures"
+  | "short member timeouts"
+  | "lagging members"
+  | "interrupted snapshot transfers"
   | "slow snapshots"
   | "changing members"
   | "broken links"
   | "leases"
-  | "moved leaders"
-  | "moved leaders of five"
-  | "ends of leases"
+  | "migrated leaders"
+  | "migrated leaders, five members"
+  | "lease expiry"
   | "watches"
   | "quiet watches"
   | "paused watches"
   | "recipes"
-  | "lost answers"
-  | "late answers"
+  | "lost responses"
+  | "late responses"
   | "pauses"
   | "queues"
-  | "lines"
+  | "message groups"
   | "tasks"
   | "schedules"
   | "transfers"
@@ -69,7 +69,7 @@ const withMix = (plan: Plan, mix: Partial<OperationMix>): Plan => ({
 const leaderFaults = ["crash", "kill", "stop", "pause", "isolate", "transfer", "partition"] as const;
 
 const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
-  "any life": {},
+  default: {},
   ...fastPathProfiles,
 
   /** A varied mix of client requests, with few faults. */
@@ -92,14 +92,14 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     shape: (plan, random) => withSmallFiles(plan, random),
   },
 
-  "rotten disks": {
+  "disk corruption": {
     faults: ["bitRot", "misdirectedWrite", "lostFile", "crash", "kill", "isolate"],
     members: [3, 5],
     shape: (plan, random) => withSmallFiles(plan, random),
   },
 
   /** Repeated bit rot in logs that consist of a few large batches, with no other faults. */
-  "rotten logs": {
+  "log corruption": {
     faults: ["bitRot"],
     members: [3, 3],
     forMs: [1_500, 3_000],
@@ -137,14 +137,14 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     },
   },
 
-  "leaders that fall": {
+  "leader failures": {
     faults: [...leaderFaults, "mangle"],
     members: [3, 5],
     shape: (plan) => ({ ...plan, workload: { ...plan.workload, thinkMs: 30, readers: 1 } }),
   },
 
   /** Members time out calls long before a new leader is elected, while clients have long timeouts. */
-  "impatient members": {
+  "short member timeouts": {
     faults: ["kill", "isolate", "crash", "partition", "crashAll"],
     members: [2, 3],
     forMs: [1_500, 3_000],
@@ -156,7 +156,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 
   /** Members fall behind while the others make progress, and catch up through snapshots. */
-  "late members": {
+  "lagging members": {
     faults: ["isolate", "partition", "pause", "kill", "transfer", "slowLink", "slowDisk", "resetLinks", "addLearner"],
     members: [3, 4],
     forMs: [1_500, 4_000],
@@ -177,9 +177,9 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 
   /**
-   * Like "late members", but snapshots are sent in many chunks, resent early, and soon superseded by newer snapshots.
+   * Like "lagging members", but snapshots are sent in many chunks, resent early, and soon superseded by newer snapshots.
    */
-  "broken transfers": {
+  "interrupted snapshot transfers": {
     faults: ["pause", "kill"],
     members: [3, 3],
     forMs: [2_000, 4_000],
@@ -261,11 +261,11 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     }),
   },
 
-  "moved leaders": movedLeaders(3),
-  "moved leaders of five": movedLeaders(5),
+  "migrated leaders": migratedLeaders(3),
+  "migrated leaders, five members": migratedLeaders(5),
 
   /** Many leases expire, and slow syncs delay their revocation. */
-  "ends of leases": {
+  "lease expiry": {
     faults: [],
     members: [1, 3],
     forMs: [6_000, 10_000],
@@ -344,7 +344,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   /**
    * Client processes repeatedly hold leadership for a short time, and their calls time out before the responses arrive.
    */
-  "lost answers": {
+  "lost responses": {
     faults: [],
     members: [1, 3],
     forMs: [3_000, 6_000],
@@ -366,7 +366,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 
   /** Session renewals get slow responses, and the client is then cut off before its next renewal. */
-  "late answers": {
+  "late responses": {
     faults: [],
     members: [1, 3],
     forMs: [6_000, 12_000],
@@ -412,7 +412,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 
   queues: workProfile("queue"),
-  lines: workProfile("lines"),
+  "message groups": workProfile("lines"),
   tasks: workProfile("tasks"),
   schedules: workProfile("schedules"),
   transfers: transactionProfile("transfers"),
@@ -438,7 +438,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
 };
 
 /** Leaders are paused while a successor is elected, and reconnect late. Lease holders stop renewing early. */
-function movedLeaders(members: number): FaultProfile {
+function migratedLeaders(members: number): FaultProfile {
   return {
     faults: [],
     members: [members, members],

@@ -44,7 +44,7 @@ export interface Mutant {
   /** The engine that the mutant needs, by its name in `src/server/consensus/engines.ts`, or "any". */
   readonly engine: string;
   /**
-   * The cluster or engine fault profile that makes the conditions for the bug common. Default: "any life", the
+   * The cluster or engine fault profile that makes the conditions for the bug common. Default: "default", the
    * unmodified plan.
    */
   readonly profile?: ProfileName | EngineProfileName;

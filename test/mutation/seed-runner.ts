@@ -2,7 +2,7 @@
  * The entry point of a child process. Runs the requested seeds one at a time, with the mutant that the loader has
  * applied, if any.
  *
- *     parent: { seed: 7, engine: "raft", profile: "any life" }
+ *     parent: { seed: 7, engine: "raft", profile: "default" }
  *     child:  { seed: 7, failure: { property, message } | null, cpuMs, unpatched: [] }
  *
  * An error while loading a module ends the process before it sends "ready". That is a bug in the mutation suite, and

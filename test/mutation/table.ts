@@ -5,7 +5,8 @@ import { describeTarget } from "./target.ts";
 
 /** Returns the progress line that is printed when a mutant has finished. */
 export function describeResult({ mutant, detection, controlFailures, seconds }: MutantResult): string {
-  const also = controlFailures.length === 0 ? "" : ` (fails without it, too: seeds ${controlFailures.join(", ")})`;
+  const also =
+    controlFailures.length === 0 ? "" : ` (also fails without the mutant: seeds ${controlFailures.join(", ")})`;
   if (detection === null) return `${mutant.name} escaped in ${seconds.toFixed(0)} s${also}`;
   const [firstLine = ""] = detection.failure.message.split("\n");
   return `${mutant.name} caught by "${detection.failure.property}" in seed ${detection.seed}, after ${detection.seconds.toFixed(1)} s: ${firstLine.slice(0, 160)}${also}`;

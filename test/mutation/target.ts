@@ -25,11 +25,11 @@ export function targetOf(
   { level = null, wild = false }: TargetOptions = {},
 ): Target {
   const chosenLevel = level ?? levelOf(mutant);
-  const { profile = "any life", engine } = mutant;
+  const { profile = "default", engine } = mutant;
   const usesProfile = !wild && chosenLevel === (isEngineProfile(profile) ? "engine" : "cluster");
   return {
     level: chosenLevel,
-    profile: usesProfile ? profile : "any life",
+    profile: usesProfile ? profile : "default",
     engine: engine === "any" ? anyEngine : engine,
   };
 }
@@ -37,5 +37,5 @@ export function targetOf(
 export function describeTarget({ level, profile }: Target): string {
   if (level === "protocol") return "commit protocols";
   if (level === "cluster") return profile;
-  return profile === "any life" ? "bare engines" : `engines: ${profile}`;
+  return profile === "default" ? "engines" : `engines: ${profile}`;
 }

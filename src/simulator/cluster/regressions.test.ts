@@ -100,7 +100,7 @@ suite("regressions found by the simulator", () => {
       assertTraceMatches(result, [
         /operator +remove m2: done/,
         /m2 +starts, incarnation 2/,
-        /m2 +ends: member \w+ was removed from the cluster \(reported by member \w+\)/,
+        /m2 +exits: member \w+ was removed from the cluster \(reported by member \w+\)/,
       ]);
     }
   });
@@ -115,7 +115,7 @@ suite("regressions found by the simulator", () => {
         { ...cut, target: 2, other: 0 },
         { ...faultDefaults, kind: "remove", at: 3_500, target: 2 },
       ]);
-      assertTraceMatches(result, [/operator +remove m2: done/, /m2 +ends: member \w+ was removed from the cluster/]);
+      assertTraceMatches(result, [/operator +remove m2: done/, /m2 +exits: member \w+ was removed from the cluster/]);
     }
   });
 
@@ -132,7 +132,7 @@ suite("regressions found by the simulator", () => {
         ],
         1,
       );
-      assertTraceMatches(result, [/m0 +loses power/, /m1 +serves/, /operator +add voter m1: done/]);
+      assertTraceMatches(result, [/m0 +loses power/, /m1 +is serving/, /operator +add voter m1: done/]);
     }
   });
 });

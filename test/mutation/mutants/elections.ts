@@ -138,7 +138,7 @@ export const elections: readonly Mutant[] = [
     module: "consensus",
     description:
       "The saved commit index is trusted although the log lost its last writes, so stale entries are applied as committed.",
-    source: "found by the simulator: seed 200596 with Paxos",
+    source: "Found by the simulator, seed 200596 with Paxos",
     engine: "raft",
     profile: "lost writes",
     patches: [

@@ -31,7 +31,7 @@ export const fastPaths: readonly Mutant[] = [
       "Reusing a segment throws. The log reports a storage failure, and the member restarts as if its disk had failed.",
     source: "Yuan et al., Simple testing can prevent most critical failures (OSDI 2014)",
     engine: "any",
-    profile: "any life",
+    profile: "default",
     patches: [
       {
         file: "src/server/persistence/recycled-segments.ts",
@@ -115,7 +115,7 @@ export const fastPaths: readonly Mutant[] = [
       "A single follower's confirmation is accepted in a cluster of five voters, so a deposed leader renews leases that its successor expires.",
     source: "etcd-io/etcd#15247",
     engine: "any",
-    profile: "moved leaders of five",
+    profile: "migrated leaders, five members",
     patches: [
       {
         file: "src/server/replica/follower-confirmation.ts",

@@ -126,7 +126,7 @@ export const keyspace: readonly Mutant[] = [
       "Sweeping an old tombstone deletes a key that has since been recreated. Members diverge depending on how far they have swept.",
     source: "etcd-io/etcd key_index (generations end with tombstones); etcd-io/etcd#18667 (divergence by compaction)",
     engine: "any",
-    profile: "late members",
+    profile: "lagging members",
     patches: [
       {
         file: mvcc,

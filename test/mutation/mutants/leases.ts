@@ -14,7 +14,7 @@ export const leases: readonly Mutant[] = [
       "An expired lease can be renewed while its revocation is in flight, so the client relies on a lease that is then revoked.",
     source: "etcd-io/etcd lessor Renew (waits for the revocation); Jepsen etcd 3.4.3, etcd-io/etcd#11456",
     engine: "any",
-    profile: "ends of leases",
+    profile: "lease expiry",
     patches: [
       {
         file: lessor,
@@ -81,7 +81,7 @@ export const leases: readonly Mutant[] = [
     name: "expiry-in-successors-epoch",
     module: "replica",
     description: "A leader that was deposed while paused proposes revocations in its successor's epoch.",
-    source: "Found here by the simulator, seed 192; etcd-io/etcd#15247, #7617",
+    source: "Found by the simulator, seed 192; etcd-io/etcd#15247, #7617",
     engine: "any",
     profile: "leases",
     patches: [
@@ -123,7 +123,7 @@ export const leases: readonly Mutant[] = [
       "A leader renews leases without confirming its leadership, so a deposed leader grants time that the new leader does not honour.",
     source: "etcd-io/etcd#15247; etcd-io/etcd v3_server.go LeaseRenew (ensureLeadership)",
     engine: "any",
-    profile: "moved leaders",
+    profile: "migrated leaders",
     patches: [
       {
         file: leasing,
@@ -170,7 +170,7 @@ export const leases: readonly Mutant[] = [
     description: "A key that moves to another lease stays attached to the old lease, and is deleted with it.",
     source: "etcd-io/etcd kvstore_txn `put` (detaches from the old lease)",
     engine: "any",
-    profile: "ends of leases",
+    profile: "lease expiry",
     patches: [
       { file: "src/server/state-machine/leases.ts", text: "    this.detach(key, previousId);\n", replacement: "" },
     ],
@@ -180,9 +180,9 @@ export const leases: readonly Mutant[] = [
     module: "keyspace",
     description:
       "Loading a snapshot does not attach keys to their leases, so a revocation leaves the keys in place on that member only.",
-    source: "etcd-io/etcd mvcc restoreChunk (attaches leases anew)",
+    source: "etcd-io/etcd mvcc restoreChunk (reattaches leases)",
     engine: "any",
-    profile: "late members",
+    profile: "lagging members",
     patches: [
       {
         file: "src/server/state-machine/loader.ts",

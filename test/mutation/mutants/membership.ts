@@ -37,7 +37,7 @@ export const membership: readonly Mutant[] = [
     name: "half-is-a-majority",
     module: "consensus",
     description: "Half of an even-sized cluster counts as a majority, so both sides of a partition can elect a leader.",
-    source: "databendlabs/openraft#1802 (a quorum too small); Lamport, Paxos made simple §2.2",
+    source: "databendlabs/openraft#1802 (quorum too small); Lamport, Paxos made simple §2.2",
     engine: "any",
     patches: [
       {

@@ -146,7 +146,7 @@ const promises: readonly Mutant[] = [
       "An acceptor that is bound by a leader's lease promises to another proposer, so the old leader serves stale reads.",
     source: "Moraru, Andersen and Kaminsky, Paxos Quorum Leases (2014); summerset leaderlease.rs",
     engine: "paxos",
-    profile: "leases at their ends",
+    profile: "leader lease expiry",
     patches: [
       {
         file: proposer,
@@ -191,7 +191,7 @@ const choices: readonly Mutant[] = [
       "Of several values reported for a slot, the one with the lowest ballot is proposed, so a chosen value can be replaced.",
     source: "Lamport, Paxos Made Simple, P2c",
     engine: "paxos",
-    profile: "tails of old leaders",
+    profile: "uncommitted log tails",
     patches: [{ file: choice, text: HIGHEST_ROUND, replacement: HIGHEST_ROUND.replace(">", "<") }],
   },
   {
@@ -201,7 +201,7 @@ const choices: readonly Mutant[] = [
       "A new leader prefers the value that it accepted itself to values that others report with higher ballots.",
     source: "Lamport, Paxos Made Simple, P2c; Kirsch and Amir, Paxos for System Builders (2008)",
     engine: "paxos",
-    profile: "tails of old leaders",
+    profile: "uncommitted log tails",
     patches: [{ file: choice, text: HIGHEST_ROUND, replacement: "      if (best === null) best = slot;" }],
   },
   {
@@ -218,7 +218,7 @@ const choices: readonly Mutant[] = [
     module: "consensus",
     description:
       "A slot reported by only a minority of the promises is filled with a no-op, although its value may have been chosen.",
-    source: "Lamport, Paxos Made Simple §2.2 (any value reported binds); JPaxos fillWithNoOperation",
+    source: "Lamport, Paxos Made Simple §2.2 (a reported value must be proposed); JPaxos fillWithNoOperation",
     engine: "paxos",
     patches: [
       {
@@ -367,7 +367,7 @@ const acceptances: readonly Mutant[] = [
     module: "consensus",
     description:
       "An acceptor applies the leader's decided index to whatever values it holds in those slots, even values from other ballots.",
-    source: "research on catch-up: trex Fixed(slot, ballot); JPaxos CatchUp.java; etcd-io/etcd#10166",
+    source: "trex Fixed(slot, ballot); JPaxos CatchUp.java; etcd-io/etcd#10166",
     engine: "paxos",
     patches: [
       {
@@ -382,7 +382,7 @@ const acceptances: readonly Mutant[] = [
     module: "consensus",
     description:
       "The saved decided index is trusted although the log lost its last writes, so stale values are applied as decided.",
-    source: "found by the simulator: seed 200596 with Paxos",
+    source: "Found by the simulator, seed 200596 with Paxos",
     engine: "paxos",
     profile: "lost writes",
     patches: [
@@ -414,7 +414,7 @@ const acceptances: readonly Mutant[] = [
     module: "consensus",
     description:
       "Acceptances from learners count towards the quorum, so a value is decided that no quorum of voters has accepted.",
-    source: "Lamport, Paxos Made Simple §2.3 (learners are no acceptors)",
+    source: "Lamport, Paxos Made Simple §2.3 (learners are not acceptors)",
     engine: "paxos",
     patches: [
       {
@@ -456,7 +456,7 @@ const memberships: readonly Mutant[] = [
       "A candidate that finds an undecided membership change skips phase 1 with the new members, which may already have a leader.",
     source: "Lamport, Malkhi and Zhou, Reconfiguring a State Machine (2010), §3; docs/internals/paxos.md, rule 2",
     engine: "paxos",
-    profile: "members that change",
+    profile: "reconfigurations",
     patches: [
       {
         file: proposer,

@@ -40,7 +40,7 @@ export const reads: readonly Mutant[] = [
       "A read is confirmed by a heartbeat round that started before the read arrived, which does not prove current leadership.",
     source: "Raft thesis §6.4 step 3; hashicorp/raft VerifyLeader",
     engine: "raft",
-    profile: "reads of old leaders",
+    profile: "stale leader reads",
     patches: [
       {
         file: "src/server/consensus/common/leader-reads.ts",
@@ -71,7 +71,7 @@ export const reads: readonly Mutant[] = [
       "A leader keeps serving lease reads during a leadership transfer, although its successor can be elected before the lease expires.",
     source: "etcd-io/raft#99; tikv/tikv#4688",
     engine: "raft",
-    profile: "leases at their ends",
+    profile: "leader lease expiry",
     patches: [
       {
         file: readsFile,
@@ -87,7 +87,7 @@ export const reads: readonly Mutant[] = [
       "The lease is measured from the arrival of the response instead of the sending of the request, so it outlasts the followers' promises.",
     source: "sofastack/sofa-jraft#25, #34; openraft docs/data/leader-lease.md",
     engine: "raft",
-    profile: "leases at their ends",
+    profile: "leader lease expiry",
     patches: [
       {
         file: "src/server/consensus/raft/heartbeat.ts",
@@ -103,7 +103,7 @@ export const reads: readonly Mutant[] = [
       "The lease has no margin for clock drift, so a leader with a slow clock serves reads after a new leader has been elected.",
     source: "Raft thesis §6.4.1; Gray & Cheriton, Leases (1989)",
     engine: "raft",
-    profile: "leases at their ends",
+    profile: "leader lease expiry",
     patches: [{ file: readsFile, text: "  return until - s.options.clockDriftMs;", replacement: "  return until;" }],
   },
   {

@@ -71,9 +71,9 @@ export const recipes: readonly Mutant[] = [
     module: "coordination",
     description:
       "A release deletes the key without checking who created it, so a retried release deletes the next leader's key.",
-    source: "redis.io, distributed locks: release only what is still one's own",
+    source: "redis.io, distributed locks: release a lock only if the client still holds it",
     engine: "any",
-    profile: "lost answers",
+    profile: "lost responses",
     patches: [
       {
         file: exactlyOnceWriter,
@@ -105,7 +105,7 @@ export const recipes: readonly Mutant[] = [
       "A session measures its TTL from the renewal's response instead of its request, with no margin, so it outlives its lease.",
     source: "Gray and Cheriton 1989, leases; etcd clientv3 lease.go, KeepAlive",
     engine: "any",
-    profile: "late answers",
+    profile: "late responses",
     patches: [
       {
         file: renewal,
@@ -153,7 +153,7 @@ export const recipes: readonly Mutant[] = [
       "After a lost response, the client checks whether the write was applied but does not fence it off, so it can still be applied later.",
     source: "client/session/exactly-once-writer.ts; etcd-io/jetcd retries",
     engine: "any",
-    profile: "lost answers",
+    profile: "lost responses",
     patches: [
       {
         file: exactlyOnceWriter,
@@ -179,7 +179,7 @@ export const recipes: readonly Mutant[] = [
     description: "A waiter that gives up before it knows whether its key was created never deletes that key.",
     source: "client/session/exactly-once-writer.ts",
     engine: "any",
-    profile: "lost answers",
+    profile: "lost responses",
     patches: [
       {
         file: exactlyOnceWriter,
@@ -211,7 +211,7 @@ export const recipes: readonly Mutant[] = [
       "A guarded write does not check that the lock is still held, so a paused holder overwrites the next holder's write.",
     source: "Burrows 2006, Chubby's sequencers",
     engine: "any",
-    profile: "late answers",
+    profile: "late responses",
     patches: [
       {
         file: "src/client/coordination/guard.ts",

@@ -62,7 +62,7 @@ export const repair: readonly Mutant[] = [
     description: "Where logs disagree, a repair takes the entry of a deposed leader instead of the committed one.",
     source: "Ongaro and Ousterhout, In search of an understandable consensus algorithm, figure 7",
     engine: "any",
-    profile: "leaders that fall",
+    profile: "leader failures",
     patches: [
       {
         file: "src/server/member/repair/candidates.ts",

@@ -11,7 +11,7 @@ export const replica: readonly Mutant[] = [
     description: "A message is sent one write too early, before the write that it depends on is durable.",
     source: "etcd-io/raft rawnode.go (messages after Ready is persisted); lni/dragonboat engine.go ordering",
     engine: "any",
-    profile: "leaders that fall",
+    profile: "leader failures",
     patches: [
       {
         file: "src/server/replica/outbox.ts",
@@ -42,7 +42,7 @@ export const replica: readonly Mutant[] = [
       "The leader mistakes a restarted member's new sequence numbers for duplicates, so all writes through that member time out.",
     source: "Raft thesis §6.3 (session ids); omnipaxos#67 (session numbers)",
     engine: "any",
-    profile: "leaders that fall",
+    profile: "leader failures",
     patches: [
       {
         file: proposals,
@@ -56,9 +56,9 @@ export const replica: readonly Mutant[] = [
     module: "replica",
     description:
       "A batch from the member's previous incarnation completes a new call, so the caller receives another request's result.",
-    source: "Raft thesis §6.3; etcd-io/etcd pkg/idutil (ids differ between two lives)",
+    source: "Raft thesis §6.3; etcd-io/etcd pkg/idutil (IDs differ across restarts)",
     engine: "any",
-    profile: "leaders that fall",
+    profile: "leader failures",
     patches: [
       {
         file: proposer,
@@ -74,7 +74,7 @@ export const replica: readonly Mutant[] = [
       "A leader change re-proposes all in-flight batches although the old entries may still commit, so they can be applied twice.",
     source: "etcd-io/raft drops of proposals on leader change; Jepsen etcd 3.4.3 (duplicated transactions on retry)",
     engine: "any",
-    profile: "leaders that fall",
+    profile: "leader failures",
     patches: [
       {
         file: proposer,
@@ -91,7 +91,7 @@ export const replica: readonly Mutant[] = [
       "Proposals that were in flight when a snapshot was installed are proposed again, although the snapshot may already include them.",
     source: "Raft thesis §6.3 (sessions are part of the snapshot); etcd-io/etcd#13766",
     engine: "any",
-    profile: "late members",
+    profile: "lagging members",
     patches: [
       {
         file: "src/server/replica/applier-events.ts",
@@ -107,7 +107,7 @@ export const replica: readonly Mutant[] = [
       "A write that is in flight when the leader is lost is reported as a definite failure, but is applied later.",
     source: "Jepsen, definite and indefinite errors (etcd 3.4.3, Redis-Raft)",
     engine: "any",
-    profile: "impatient members",
+    profile: "short member timeouts",
     patches: [
       {
         file: proposals,
@@ -125,7 +125,7 @@ export const replica: readonly Mutant[] = [
       "A read is served as soon as its read index is known, before the member has applied the log up to that index.",
     source: "etcd-io/etcd#3879; Raft thesis §6.4 step 4",
     engine: "any",
-    profile: "leaders that fall",
+    profile: "leader failures",
     patches: [
       {
         file: "src/server/replica/reads.ts",
@@ -141,7 +141,7 @@ export const replica: readonly Mutant[] = [
       "A snapshot includes entries beyond its index, so they are applied a second time after a restart from it.",
     source: "etcd-io/etcd#13766 and PR#13854 (applied index and state in one write)",
     engine: "any",
-    profile: "late members",
+    profile: "lagging members",
     patches: [
       {
         file: "src/server/replica/snapshots.ts",
@@ -156,7 +156,7 @@ export const replica: readonly Mutant[] = [
     description: "A snapshot chunk is appended regardless of its offset, so a duplicate chunk shifts all later data.",
     source: "Raft paper §7, InstallSnapshot step 3 (offset); dqlite test_snapshot.c",
     engine: "any",
-    profile: "broken transfers",
+    profile: "interrupted snapshot transfers",
     patches: [
       {
         file: "src/server/replica/snapshot-receiver.ts",
@@ -172,7 +172,7 @@ export const replica: readonly Mutant[] = [
       "Chunks of a newer snapshot are appended to a partially received older one, so the file mixes two states.",
     source: "etcd-io/etcd#18055, #20657 (two snapshots in quick succession)",
     engine: "any",
-    profile: "broken transfers",
+    profile: "interrupted snapshot transfers",
     patches: [
       {
         file: "src/server/replica/snapshot-receiver.ts",
@@ -186,9 +186,9 @@ export const replica: readonly Mutant[] = [
     module: "replica",
     description:
       "A failed command is omitted from its batch's results, so later callers receive the results of other commands.",
-    source: "Jepsen Redis-Raft (2020), answers to other requests",
+    source: "Jepsen Redis-Raft (2020), responses delivered to the wrong request",
     engine: "any",
-    profile: "leaders that fall",
+    profile: "leader failures",
     patches: [
       {
         file: "src/server/replica/applier.ts",

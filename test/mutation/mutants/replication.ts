@@ -57,7 +57,7 @@ export const replication: readonly Mutant[] = [
       "A write in flight during a truncation still advances the durable index, so the replacement entries count as durable too early.",
     source: "etcd-io/raft testdata/async_storage_writes_append_aba_race.txt",
     engine: "raft",
-    profile: "tails of old leaders",
+    profile: "uncommitted log tails",
     patches: [
       {
         file: "src/server/consensus/common/writes.ts",
@@ -122,7 +122,7 @@ export const replication: readonly Mutant[] = [
       "A follower applies the leader's commit index to its whole log, beyond the entries that the append proved to match.",
     source: "Raft paper, figure 2: min(leaderCommit, index of last *new* entry)",
     engine: "raft",
-    profile: "tails of old leaders",
+    profile: "uncommitted log tails",
     patches: [
       {
         file: replicationFile,

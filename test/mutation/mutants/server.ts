@@ -77,7 +77,7 @@ export const server: readonly Mutant[] = [
       "A read-only transaction is served from local state without a read index, so it can return stale data.",
     source: "Jepsen etcd 3.4.3; etcd-io/etcd isTxnSerializable",
     engine: "any",
-    profile: "leaders that fall",
+    profile: "leader failures",
     patches: [
       {
         file: "src/server/member/services/kv.ts",
@@ -92,7 +92,7 @@ export const server: readonly Mutant[] = [
     description: "A member that knows a leader serves linearizable reads immediately, without requesting a read index.",
     source: "Consul default reads, hashicorp/consul#2644; Jepsen Consul (2014)",
     engine: "any",
-    profile: "leaders that fall",
+    profile: "leader failures",
     patches: [
       {
         file: "src/server/member/services/kv.ts",
@@ -106,7 +106,7 @@ export const server: readonly Mutant[] = [
     module: "server",
     description:
       "A joining member learns of its addition only after it commits. The commit may need that member's vote, and always does with two members.",
-    source: "Found here by the simulator, seed 102",
+    source: "Found by the simulator, seed 102",
     engine: "any",
     profile: "changing members",
     patches: [

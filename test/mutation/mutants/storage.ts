@@ -114,7 +114,7 @@ export const storage: readonly Mutant[] = [
     module: "storage",
     description:
       "Recovery does not sync the data that a killed process left unsynced. That data is reported as durable and can still be lost.",
-    source: "Found here by the simulator, seed 1043; Rebello et al. (ATC 2020)",
+    source: "Found by the simulator, seed 1043; Rebello et al. (ATC 2020)",
     engine: "any",
     profile: "power failures",
     patches: [
@@ -148,7 +148,7 @@ export const storage: readonly Mutant[] = [
       "A record's data is not verified against its checksum, so a torn or corrupted batch is accepted as valid.",
     source: "etcd-io/etcd#6515; Ganesan et al., Redundancy does not imply fault tolerance (FAST 2017)",
     engine: "any",
-    profile: "rotten logs",
+    profile: "log corruption",
     patches: [
       {
         file: "src/server/persistence/record.ts",
@@ -165,7 +165,7 @@ export const storage: readonly Mutant[] = [
     source:
       "dqlite uv_segment.c uvSegmentLoadOpen; logcabin SegmentedLog loadOpenSegment; Alagappan et al. (FAST 2018)",
     engine: "any",
-    profile: "rotten logs",
+    profile: "log corruption",
     patches: [
       {
         file: "src/server/persistence/recovery-policy.ts",
@@ -181,7 +181,7 @@ export const storage: readonly Mutant[] = [
       "Recovery trusts a log that ends before the position known to be durable, so a corrupted last batch is mistaken for a torn one.",
     source: "Alagappan et al., Protocol-Aware Recovery (FAST 2018); tigerbeetle recovering_head",
     engine: "any",
-    profile: "rotten logs",
+    profile: "log corruption",
     patches: [
       {
         file: "src/server/persistence/recover.ts",
@@ -197,7 +197,7 @@ export const storage: readonly Mutant[] = [
       "A snapshot's blocks are not verified against their checksums, so corrupted data is loaded and sent to other members.",
     source: "Ganesan et al. (FAST 2017); etcd-io/etcd#13766 discussion of silent corruption",
     engine: "any",
-    profile: "rotten disks",
+    profile: "disk corruption",
     patches: [
       {
         file: "src/server/persistence/snapshot-reader.ts",

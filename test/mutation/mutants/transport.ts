@@ -63,7 +63,7 @@ export const transport: readonly Mutant[] = [
     module: "transport",
     description:
       "Connections from members that are not in the local member list are refused, so a newly added leader cannot reach lagging members.",
-    source: "Raft thesis §4.2.1 (servers answer requests of leaders that are not in their configuration)",
+    source: "Raft thesis §4.2.1 (servers accept requests from leaders that are not in their configuration)",
     engine: "any",
     profile: "changing members",
     patches: [
@@ -95,7 +95,7 @@ export const transport: readonly Mutant[] = [
     module: "transport",
     description:
       "A removed member that reconnects is accepted without being told of its removal, so it requests votes forever.",
-    source: "Found here by the simulator, seed 1; etcd-io/etcd rafthttp (removed members get 410 Gone)",
+    source: "Found by the simulator, seed 1; etcd-io/etcd rafthttp (removed members get 410 Gone)",
     engine: "any",
     profile: "changing members",
     patches: [

@@ -67,7 +67,7 @@ export const watches: readonly Mutant[] = [
     description: "When a snapshot is installed, watchers skip to its revision and never receive the events in between.",
     source: "etcd-io/etcd#15271; etcd-io/etcd watchableStore Restore (synced watchers become unsynced)",
     engine: "any",
-    profile: "late members",
+    profile: "lagging members",
     patches: [
       {
         file: hub,
@@ -86,7 +86,7 @@ export const watches: readonly Mutant[] = [
       "After a snapshot is installed, watchers stay attached to the replaced keyspace and receive no more events.",
     source: "etcd-io/etcd#15271",
     engine: "any",
-    profile: "late members",
+    profile: "lagging members",
     patches: [
       {
         file: "src/server/replica/applier-events.ts",

@@ -42,7 +42,7 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A consumer claims a message without checking that it is still unclaimed, so two consumers can hold it at once.",
-    source: "docs/internals/work.md; Redis lists with a separate mark of who works",
+    source: "docs/internals/work.md; Redis lists with a separate ownership key",
     engine: "any",
     profile: "queues",
     patches: [
@@ -57,9 +57,9 @@ export const work: readonly Mutant[] = [
     name: "retried-goes-behind",
     module: "work",
     description: "A message that awaits a retry does not block its message group, so later messages overtake it.",
-    source: "Amazon SQS, FIFO queues: a message group stands still until its first message is gone",
+    source: "Amazon SQS, FIFO queues: a message group is blocked until its first message is deleted",
     engine: "any",
-    profile: "lines",
+    profile: "message groups",
     patches: [
       {
         file: messageGroup,
@@ -75,7 +75,7 @@ export const work: readonly Mutant[] = [
       "A message's position in its group depends only on the sender's clock, so clock skew can reorder messages.",
     source: "Lamport 1978, time, clocks, and the ordering of events",
     engine: "any",
-    profile: "lines",
+    profile: "message groups",
     patches: [
       {
         file: sender,
@@ -92,7 +92,7 @@ export const work: readonly Mutant[] = [
       "A consumer deletes a drained group's marker without checking for new messages, so those messages are never delivered.",
     source: "docs/internals/work.md; lost wake-ups",
     engine: "any",
-    profile: "lines",
+    profile: "message groups",
     patches: [
       { file: messageGroup, text: "      compare: [isAbsent(key, rangeEnd)],", replacement: "      compare: []," },
     ],
@@ -144,7 +144,7 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A delayed retry deletes the message and stores it again in separate transactions, so a crash in between loses it.",
-    source: "docs/internals/work.md; RPOPLPUSH against RPOP and LPUSH",
+    source: "docs/internals/work.md; RPOPLPUSH versus RPOP and LPUSH",
     engine: "any",
     profile: "queues",
     patches: [
@@ -176,7 +176,7 @@ export const work: readonly Mutant[] = [
     name: "drained-begins-anew",
     module: "work",
     description: "A task that a draining worker released is treated as never started, so its checkpoint is ignored.",
-    source: "simulator, seeds 1 and 29 of --work",
+    source: "Found by the simulator, seeds 1 and 29 of --work",
     engine: "any",
     profile: "tasks",
     patches: [

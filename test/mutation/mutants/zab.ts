@@ -66,7 +66,8 @@ export const zab: readonly Mutant[] = [
     name: "rival-gets-the-same-epoch",
     module: "consensus",
     description: "A member accepts the same epoch from two prospective leaders, so the epoch can have two leaders.",
-    source: "ZooKeeper Learner.registerWithLeader (an epoch accepted before is answered with -1, which does not count)",
+    source:
+      "ZooKeeper Learner.registerWithLeader (an already accepted epoch is acknowledged with -1, which does not count)",
     engine: "zab",
     patches: [
       {
@@ -88,7 +89,7 @@ export const zab: readonly Mutant[] = [
       "Histories are compared by last zxid instead of by adopted epoch first, so entries committed by an epoch's adoption can be lost.",
     source: "ZOOKEEPER-1154; Zab (DSN 2011) §V, phase 1 (currentEpoch, then zxid)",
     engine: "zab",
-    profile: "tails of old leaders",
+    profile: "uncommitted log tails",
     patches: [
       {
         file: historyFile,
@@ -123,7 +124,7 @@ export const zab: readonly Mutant[] = [
       "A follower adopts the new epoch on the first synchronization message, so it claims a history that it does not have yet.",
     source: "ZOOKEEPER-4643 (currentEpoch before the history is on disk)",
     engine: "zab",
-    profile: "tails of old leaders",
+    profile: "uncommitted log tails",
     patches: [
       {
         file: broadcast,
@@ -176,7 +177,7 @@ export const zab: readonly Mutant[] = [
     name: "leader-acknowledges-itself-early",
     module: "consensus",
     description: "A leader counts its own proposals and its own adoption of the history before they are durable.",
-    source: "ZooKeeper AckRequestProcessor (the leader's own ACK comes behind its SyncRequestProcessor)",
+    source: "ZooKeeper AckRequestProcessor (the leader's own ACK follows its SyncRequestProcessor)",
     engine: "zab",
     patches: [
       {
@@ -225,7 +226,7 @@ export const zab: readonly Mutant[] = [
     description:
       "A lagging follower counts towards commits before it has adopted the epoch, so a member that has adopted it can win with fewer entries.",
     source:
-      "Zab (DSN 2011) §V, phase 2 (a follower takes part from its acknowledgement of NEWLEADER on); Zab.tla LeaderProcessACK",
+      "Zab (DSN 2011) §V, phase 2 (a follower participates once it acknowledges NEWLEADER); Zab.tla LeaderProcessACK",
     engine: "zab",
     patches: [
       {
@@ -300,7 +301,7 @@ export const zab: readonly Mutant[] = [
       "A follower ignores a missing message in a session and accepts the next if its log is long enough, so stale entries remain before it.",
     source: "Zab (DSN 2011) §II (channels keep the order); ZOOKEEPER-4925 (Learner.enforceContinuousProposal)",
     engine: "zab",
-    profile: "tails of old leaders",
+    profile: "uncommitted log tails",
     patches: [
       {
         file: `${directory}/session.ts`,
@@ -337,7 +338,7 @@ export const zab: readonly Mutant[] = [
     module: "consensus",
     description:
       "When the counter overflows, the leader enters the next epoch without discovery, so another leader can use the same epoch.",
-    source: "ZOOKEEPER-1277 (the counter flows over into the epoch); ZOOKEEPER-4883",
+    source: "ZOOKEEPER-1277 (the counter overflows into the epoch); ZOOKEEPER-4883",
     engine: "zab",
     patches: [
       {
@@ -378,7 +379,7 @@ export const zab: readonly Mutant[] = [
     module: "consensus",
     description:
       "A leader serves reads without contacting a quorum, as ZooKeeper's sync does, so a deposed leader returns stale data.",
-    source: "ZooKeeper's sync (not linearizable, by its documentation); Zab (DSN 2011) says nothing of reads",
+    source: "ZooKeeper's sync (not linearizable, by its documentation); Zab (DSN 2011) does not cover reads",
     engine: "zab",
     patches: [
       {

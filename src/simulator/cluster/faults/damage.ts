@@ -40,7 +40,7 @@ export function damageFile(
   disk.alter(chosen.path, (content) => {
     for (const { at, mask } of flips) content[at] = (content[at] ?? 0) ^ mask;
   });
-  return `${count} bits of ${chosen.path} rot around ${start}`;
+  return `${count} bits of ${chosen.path} flip around ${start}`;
 }
 
 /**

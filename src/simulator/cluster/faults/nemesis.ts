@@ -447,7 +447,10 @@ export class Nemesis {
     const description =
       kind === "bitRot" ? damageFile(disk, this.#random, amount, cleanShutdown) : loseFile(disk, this.#random);
     if (description === null) return;
-    this.#world.trace.note("nemesis", `${member.name}: ${description}${cleanShutdown ? ", after a clean end" : ""}`);
+    this.#world.trace.note(
+      "nemesis",
+      `${member.name}: ${description}${cleanShutdown ? ", after a clean shutdown" : ""}`,
+    );
     this.damageBudget.damage(member, true);
   }
 }

@@ -65,7 +65,7 @@ export class Operator {
   transfer(to: WorldMember): void {
     const leader = this.#world.leader;
     if (leader === null || to.id === 0n) return;
-    this.#world.trace.note("operator", `moves leadership from ${leader.name} to ${to.name}`);
+    this.#world.trace.note("operator", `transfers leadership from ${leader.name} to ${to.name}`);
     leader.enter(() => {
       leader.replica?.transferLeadership(to.id).catch(() => {});
     });
@@ -114,7 +114,7 @@ export class Operator {
         return done(true);
       }
       if (this.#stopped || attempts++ >= MAX_ATTEMPTS) {
-        world.trace.note("operator", `${description}: given up`);
+        world.trace.note("operator", `${description}: abandoned`);
         return done(false);
       }
       const member = world.leader;

@@ -103,7 +103,7 @@ export function describeClientFault({ kind, at, forMs, target, members, amount }
   const facts = [`at ${at.toFixed(1)} ms`];
   if (forMs > 0) facts.push(`for ${forMs.toFixed(1)} ms`);
   if (isDatabaseFault(kind)) return `${kind} ${facts.join(", ")}, vault${target}`;
-  facts.push(`program p${target}`, `members ${members.toString(2)}`);
+  facts.push(`client p${target}`, `members ${members.toString(2)}`);
   if (amount !== 0) facts.push(`amount ${amount.toFixed(3)}`);
-  return `${kind} of a program ${facts.join(", ")}`;
+  return `${kind} of a client ${facts.join(", ")}`;
 }

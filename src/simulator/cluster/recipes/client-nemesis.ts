@@ -46,7 +46,7 @@ export class ClientNemesis {
     const needsProcess = !["appliedWithError", "quotaExceeded", "splitAtRecord"].includes(fault.kind);
     if (target === undefined || (needsProcess && (process === null || process.paused))) return;
     this.#world.trace.note("nemesis", describeClientFault(fault));
-    const name = `program: ${fault.kind}`;
+    const name = `client: ${fault.kind}`;
     this.injected.set(name, (this.injected.get(name) ?? 0) + 1);
     const undo =
       target instanceof ClientProcess

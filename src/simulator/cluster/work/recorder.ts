@@ -74,7 +74,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   ): { holding: Holding; record: DeliveryRecord } {
     const { token, key, attempt, fence, value, condition } = delivery;
     const mode = { waitQueue: null, weight: 1, limit: 1, shares: false, ordered: false };
-    const resource = key === null ? `message ${token} of ${queue}` : `line ${key} of ${queue}`;
+    const resource = key === null ? `message ${token} of ${queue}` : `group ${key} of ${queue}`;
     const held = {
       key: condition.key,
       fence,

@@ -140,7 +140,7 @@ export class WorldMember {
           this.running = running;
           this.id = running.memberId;
           this.state = "serving";
-          this.#events.markSettled(this, "serves");
+          this.#events.markSettled(this, "is serving");
           void running.failed.then((error) => this.#handleExit(process, error));
         },
         (error: unknown) => this.#handleExit(process, error),
@@ -172,7 +172,7 @@ export class WorldMember {
       return;
     }
     this.state = "stopping";
-    this.#events.markSettled(this, "is asked to stop");
+    this.#events.markSettled(this, "shutdown requested");
     process.enter(() => {
       running.stop().then(
         () => {
@@ -211,11 +211,11 @@ export class WorldMember {
   #handleExit(process: VirtualProcess, error: unknown): void {
     if (process !== this.#process || !process.alive) return;
     const text = isError(error) ? error.message : String(error);
-    this.#events.markSettled(this, `ends: ${text}`);
+    this.#events.markSettled(this, `exits: ${text}`);
     const code = error instanceof QuorateError ? error.code : null;
     if (error instanceof InvariantViolation || !isError(error) || isProgrammingError(error)) {
       const where = isError(error) ? (error.stack ?? text) : text;
-      this.#events.violated(this, "no broken invariant", `${this.name} stopped itself: ${where}`);
+      this.#events.violated(this, "invariants hold", `${this.name} stopped itself: ${where}`);
     } else if (code === "DATA_CORRUPT" && !this.damaged) {
       this.#events.violated(this, "undamaged data is accepted", `${this.name} refuses its own data: ${text}`);
     }

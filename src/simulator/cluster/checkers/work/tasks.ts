@@ -87,7 +87,7 @@ function checkReportedOutcomes({ ends, cancellations }: WorkHistory, histories: 
     if (isCorrect) continue;
     return violation(
       NAME,
-      `${program} cancelled the task ${id}, and was told that it was ${wasOpen ? "open" : "over"}`,
+      `${program} cancelled the task ${id}, which was reported as ${wasOpen ? "open" : "finished"}`,
     );
   }
   return null;
