@@ -22,7 +22,7 @@ export interface Fault {
   readonly amount: number;
 }
 
-/** A human-readable description of each kind of fault. */
+/** A human-readable description of each kind of fault. Users pass the names to `--faults`, so they must not change. */
 export const faultKinds = {
   partition: "the network splits in two, dropping all traffic between the sides",
   oneWayPartition: "traffic from the target's side of a partition is dropped; the reverse direction works",

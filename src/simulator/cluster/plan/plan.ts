@@ -1,6 +1,9 @@
 /**
  * The complete description of a run, generated from its seed. The same plan always produces the same run, byte for
  * byte.
+ *
+ * `quorate simulate --trace` writes the plan as JSON on the first line of its file. Field names, operation names and
+ * fault kinds, including those of the nested plans, are therefore a released format and must not be renamed.
  */
 import type { MemberTuning } from "../../../server/member/member-tuning.ts";
 import type { DirectIo } from "../../virtual/file-disk.ts";
@@ -8,6 +11,7 @@ import type { Fault } from "../faults/fault.ts";
 import type { RecipePlan } from "./recipe-plan.ts";
 import type { WorkloadPlan } from "./workload-plan.ts";
 
+/** Direct IO settings. `shortWriteChance` is the probability that a write transfers only some of its bytes. */
 export interface DirectIoPlan extends Pick<DirectIo, "bufferBytes" | "alignmentBytes" | "shortWriteChance"> {
   /**
    * Whether the member has its own thread, as an embedded member does. While it has no peers, small appends may then

@@ -29,7 +29,10 @@ export type RecipeName = (typeof recipeNames)[number];
 /** The name of an operation that a client runs in a loop. */
 export type OperationName = RecipeName | WorkName | TransactionName;
 
-/** A human-readable description of each kind of client fault. */
+/**
+ * A human-readable description of each kind of client fault. The names appear in `--list-faults` and in trace files, so
+ * they must not change. In them, "way" means a client's network link and "vault" a simulated database.
+ */
 export const clientFaultKinds = {
   crash: "the application's machine loses power and restarts after `forMs`",
   kill: "the application gets SIGKILL and restarts after `forMs`",

@@ -1,5 +1,6 @@
 /** The plan of the workload for queues, tasks and schedules (`quorate simulate --work`). */
 
+/** The operations of this workload. "lines" is a queue with message groups. */
 export const workNames = ["queue", "lines", "tasks", "schedules"] as const;
 export type WorkName = (typeof workNames)[number];
 

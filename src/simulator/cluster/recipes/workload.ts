@@ -100,6 +100,7 @@ export class RecipeWorkload implements SharedContext {
     });
     this.databases = Array.from({ length: plan.transactions?.vaults ?? 0 }, (_, at) => {
       const { timeline, network } = world;
+      // The host name is also the participant name, and matches the plan's `vaults` and the `...Vault` faults.
       const host = `vault${at}`;
       const random = streamFrom(this.#random);
       return new SimDatabase(new VirtualMachine({ name: host, host, timeline, random, network }), logger);

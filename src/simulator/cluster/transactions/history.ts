@@ -6,7 +6,7 @@ import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
 import type { SagaHistory } from "./saga-history.ts";
 import type { Balance, DatabaseEntry } from "./sim-database-state.ts";
 
-/** The participant names of the two stores: the coordinator's own and the prefixed one. */
+/** The participant names of the two stores: the coordinator's own and the prefixed one ("annex"). */
 export const STORE = "kv";
 export const OTHER_STORE = "annex";
 /** The key prefix of accounts in the stores. */

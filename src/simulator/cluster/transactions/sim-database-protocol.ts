@@ -1,4 +1,7 @@
-/** The requests and responses of a simulated database. */
+/**
+ * The requests (tagged by `op`) and responses (tagged by `is`) of a simulated database. They cross the simulated
+ * network as JSON, so changing the length of a name or string can change a seed's run.
+ */
 import type { Method } from "../../../shared/wire/methods.ts";
 import type { Balance, ReadWriteSet } from "./sim-database-state.ts";
 

@@ -19,6 +19,7 @@ export interface ReadWriteSet {
   readonly writes: readonly (readonly [account: string, balance: Balance])[];
 }
 
+/** A log entry, tagged by `is`. Entries are written as JSON, so a tag of another length would change every seed's run. */
 export type DatabaseEntry =
   | { readonly is: "prepared"; readonly name: string; readonly share: ReadWriteSet }
   /** The end of a prepared branch. `by` is the process that requested it. */
