@@ -108,10 +108,10 @@ async function serve(
   const isDelayed = !shared.faultsEnded && kind === "run" && delays === step;
   if (isDelayed || fails()) {
     if (random.chance(0.5)) deliverLater();
-    throw unavailable("did not arrive in time");
+    throw unavailable("exceeded its timeout");
   }
   await call({ signal });
-  if (fails()) throw unavailable("got no response");
+  if (fails()) throw unavailable("was not answered");
   return Number(fence);
 }
 

@@ -58,7 +58,7 @@ export class SimDatabaseState {
     const touched = new Set([...written, ...reads.map(([account]) => account)]);
     for (const [name, other] of this.#prepared) {
       if (other.writes.some(([account]) => touched.has(account))) return `${name} is about to change it`;
-      if (other.reads.some(([account]) => written.has(account))) return `${name} has read it and is still prepared`;
+      if (other.reads.some(([account]) => written.has(account))) return `${name} read it and is still pending`;
     }
     return null;
   }
