@@ -172,7 +172,7 @@ export function validateMembership(membership: Membership): string | null {
 export function describeMembership(membership: Membership): string {
   const list = (name: string, ids: readonly MemberId[]): string =>
     ids.length === 0 ? "" : ` ${name} ${ids.map((id) => id.toString(16)).join(",")}`;
-  if (membership.voters.length === 0) return "nobody";
+  if (membership.voters.length === 0) return "no members";
   return `voters ${membership.voters.map((id) => id.toString(16)).join(",")}${list("outgoing", membership.outgoing)}${list(
     "learners",
     membership.learners,

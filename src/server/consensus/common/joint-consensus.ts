@@ -26,7 +26,7 @@ export function appendMembership<S extends EngineState, L extends BaseLeadership
 ): Entry {
   const entry = appendAsLeader(s, lead, EntryKind.membership, encodeMembershipEntry({ membership, context }));
   s.memberships.append(entry.index, membership);
-  s.notice("info", `membership from entry ${entry.index} on: ${describeMembership(membership)}`, {
+  s.notice("info", `new membership at index ${entry.index}: ${describeMembership(membership)}`, {
     index: entry.index,
   });
   updateProgress(s, lead, membership, entry.index, addPeer);

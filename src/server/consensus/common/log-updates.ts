@@ -44,7 +44,7 @@ export function installSnapshot(s: EngineState, from: MemberId, snapshot: Snapsh
   s.applied = snapshot.index;
   s.snapshotIndex = snapshot.index;
   s.out.installSnapshot = snapshot;
-  s.notice("info", `installs a snapshot at index ${snapshot.index}`, { index: snapshot.index, from: formatId(from) });
+  s.notice("info", `installing a snapshot at index ${snapshot.index}`, { index: snapshot.index, from: formatId(from) });
 }
 
 /** Discards the entries up to `upTo`, which a durable snapshot covers. */

@@ -135,7 +135,7 @@ function logDropped(s: PaxosState, slots: readonly (Accepted | null)[], first: n
     const known = s.log.at(index);
     if (known?.kind !== EntryKind.hole && slots[index - first]?.entry !== known) dropped++;
   }
-  if (dropped > 0) s.notice("info", `drops ${dropped} uncommitted entries from ${from} on`, { index: from });
+  if (dropped > 0) s.notice("info", `truncating ${dropped} uncommitted entries from slot ${from}`, { index: from });
 }
 
 /** Appends an entry to the log. The caller records its round in `s.ballots`. */

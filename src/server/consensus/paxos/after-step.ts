@@ -15,7 +15,7 @@ export function afterStep(s: PaxosState, decidedBefore: number): void {
 
 function afterDecision(s: PaxosState, lead: Leadership, before: number): void {
   if (before < lead.noopIndex && s.decided >= lead.noopIndex) {
-    s.notice("info", `leads round ${s.round} and has decided its first value`, { index: lead.noopIndex });
+    s.notice("info", `decided the first value of round ${s.round}`, { index: lead.noopIndex });
     releaseParkedReads(s, lead);
   }
   if (hasPendingChange(s)) return;

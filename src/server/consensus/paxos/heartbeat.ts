@@ -47,7 +47,7 @@ function updatePeerProgress(s: PaxosState, p: Progress, { beat, held, resumes }:
       p.lostData = true;
       s.notice(
         "warn",
-        `${formatId(p.id)} came back without entries it had acknowledged: its disk was wiped or rolled back`,
+        `${formatId(p.id)} restarted without entries it had acknowledged: its disk was wiped or rolled back`,
         {
           peer: formatId(p.id),
           acknowledged: p.matchBefore,

@@ -38,7 +38,7 @@ export function startElection(s: PaxosState, transfer: boolean): void {
   resetElectionTimeout(s);
   const resendAt = s.now + s.options.heartbeatIntervalMs;
   s.candidacy = new Candidacy({ first: s.decided + 1, transfer, write: s.barrier, resendAt });
-  s.notice("info", `prepares round ${s.round} from slot ${s.decided + 1} on${transfer ? ", asked by the leader" : ""}`);
+  s.notice("info", `preparing round ${s.round} from slot ${s.decided + 1}${transfer ? " (leadership transfer)" : ""}`);
   sendPrepare(s, s.candidacy, electorate(s));
 }
 
@@ -157,7 +157,7 @@ function selectValues(s: PaxosState, candidacy: Candidacy): Entry[] | null {
     return choose(s.decided + 1, s.log.epochAt(s.decided) ?? 0, reportsOf(s, candidacy));
   } catch (error) {
     if (!(error instanceof ReportsContradict)) throw error;
-    s.notice("warn", `does not lead round ${s.round}: ${error.message}`, {});
+    s.notice("warn", `cannot lead round ${s.round}: ${error.message}`, {});
     becomeFollower(s, s.round, 0n, "promises contradict each other");
     return null;
   }
@@ -214,7 +214,7 @@ export function onPrepare(s: PaxosState, from: MemberId, envelope: Envelope, m: 
   if (s.proposer === 0n) {
     s.proposer = from;
     s.saveState();
-    s.notice("info", `promises round ${s.round} to ${formatId(from)}`, { candidate: formatId(from) });
+    s.notice("info", `promised round ${s.round} to ${formatId(from)}`, { candidate: formatId(from) });
   }
   s.electionDeadline = s.now + s.electionTimeoutMs;
   if (s.earlyElectionAt !== null)

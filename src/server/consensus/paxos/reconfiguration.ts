@@ -23,7 +23,7 @@ export function proposeMembership(s: PaxosState, lead: Leadership, change: Valid
   const next = change.kind === "joint" ? change.target : change.next;
   const entry = proposeOwn(s, lead, EntryKind.membership, encodeMembershipEntry({ membership: next, context }));
   proposeOwn(s, lead, EntryKind.noop, new Uint8Array(0));
-  s.notice("info", `membership from slot ${entry.index} on: ${describeMembership(next)}`, { index: entry.index });
+  s.notice("info", `new membership at slot ${entry.index}: ${describeMembership(next)}`, { index: entry.index });
   updateProgress(s, lead, next, entry.index, addPeer);
   return entry;
 }

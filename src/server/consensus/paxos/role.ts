@@ -54,7 +54,7 @@ export function setLeader(s: PaxosState, leader: MemberId): void {
     s.earlyAttempts = 0;
     s.lagRejections = 0;
     if (leader !== s.id)
-      s.notice("info", `follows ${formatId(leader)} in round ${s.round}`, { leader: formatId(leader) });
+      s.notice("info", `following ${formatId(leader)} in round ${s.round}`, { leader: formatId(leader) });
   }
 }
 

@@ -72,7 +72,7 @@ function requestSnapshot(s: PaxosState, p: Progress): void {
   const { index } = s.log.base;
   p.becomeSnapshot(index);
   s.out.sendSnapshot.push({ to: p.id, index });
-  s.notice("info", `${formatId(p.id)} is behind slot ${s.log.firstIndex} and gets a snapshot`, {
+  s.notice("info", `${formatId(p.id)} needs slots before ${s.log.firstIndex}: sending a snapshot`, {
     peer: formatId(p.id),
     match: p.match,
     index,

@@ -18,7 +18,7 @@ export function afterStep(s: RaftState, commitBefore: number): void {
 
 function afterCommit(s: RaftState, lead: Leadership, before: number): void {
   if (before < lead.noopIndex && s.commit >= lead.noopIndex) {
-    s.notice("info", `leads epoch ${s.epoch} and has committed its first entry`, { index: lead.noopIndex });
+    s.notice("info", `committed the first entry of epoch ${s.epoch}`, { index: lead.noopIndex });
     releaseParkedReads(s, lead);
   }
   if (s.memberships.activeIndex > s.commit) return;

@@ -146,7 +146,7 @@ export function startElection(s: RaftState, transfer: boolean): void {
   s.ack = null;
   resetElectionTimeout(s);
   s.voteWrite = s.barrier;
-  s.notice("info", `starting an election in epoch ${s.epoch}${transfer ? ", asked by the leader" : ""}`);
+  s.notice("info", `starting an election in epoch ${s.epoch}${transfer ? " (leadership transfer)" : ""}`);
   requestVotes(s, "vote", transfer, s.voteWrite);
 }
 
@@ -211,7 +211,7 @@ export function onVote(s: RaftState, from: MemberId, envelope: Envelope, m: Vote
     s.electionDeadline = s.now + s.electionTimeoutMs;
     if (s.earlyElectionAt !== null)
       s.earlyElectionAt = Math.max(s.earlyElectionAt, s.now + 2 * s.options.heartbeatIntervalMs);
-    s.notice("info", `votes for ${formatId(from)} in epoch ${s.epoch}`, { candidate: formatId(from) });
+    s.notice("info", `voted for ${formatId(from)} in epoch ${s.epoch}`, { candidate: formatId(from) });
   }
   s.send(from, { type: "voteResponse", granted }, s.barrier);
 }

@@ -177,7 +177,7 @@ describe("a peer that restarts", () => {
       [progress?.state, progress?.match, progress?.lostData],
       ["replicate", c.engine(leader).status.lastIndex, false],
     );
-    assert.ok(!c.notices.some(({ notice }) => notice.message.includes("came back without")));
+    assert.ok(!c.notices.some(({ notice }) => notice.message.includes("restarted without")));
   });
 });
 

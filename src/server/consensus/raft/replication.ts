@@ -64,7 +64,7 @@ function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
     p.lostData = true;
     s.notice(
       "warn",
-      `${formatId(p.id)} came back without entries it had acknowledged: its disk was wiped or rolled back`,
+      `${formatId(p.id)} restarted without entries it had acknowledged: its disk was wiped or rolled back`,
       {
         peer: formatId(p.id),
         acknowledged: p.matchBefore,
@@ -125,11 +125,15 @@ function onOverlap(s: RaftState, from: MemberId, m: AppendMessage): boolean {
   }
   const entry = m.entries[covered - 1] as Entry;
   if (s.log.epochAt(s.commit) !== entry.epoch) {
-    s.notice("warn", `refused entries from ${formatId(from)} that contradict what is committed at ${s.commit}`, {
-      from: formatId(from),
-      committed: s.log.epochAt(s.commit),
-      theirs: entry.epoch,
-    });
+    s.notice(
+      "warn",
+      `refused entries from ${formatId(from)} that conflict with the entries committed up to ${s.commit}`,
+      {
+        from: formatId(from),
+        committed: s.log.epochAt(s.commit),
+        theirs: entry.epoch,
+      },
+    );
     return false;
   }
   appendEntries(s, from, m, m.entries.slice(covered));
@@ -155,7 +159,7 @@ function appendEntries(s: RaftState, from: MemberId, m: AppendMessage, entries: 
 function truncateConflict(s: RaftState, index: number): void {
   if (index <= s.commit)
     throw new InvariantViolation(`entry ${index} is committed (up to ${s.commit}) and cannot be replaced`);
-  s.notice("info", `drops ${s.log.lastIndex - index + 1} uncommitted entries from ${index} on`, { index });
+  s.notice("info", `truncating ${s.log.lastIndex - index + 1} uncommitted entries from index ${index}`, { index });
   s.log.truncateFrom(index);
   s.memberships.truncateFrom(index);
   s.writes.truncated(index);

@@ -46,7 +46,7 @@ export function setLeader(s: RaftState, leader: MemberId): void {
     s.earlyElectionAt = null;
     s.earlyAttempts = 0;
     if (leader !== s.id)
-      s.notice("info", `follows ${formatId(leader)} in epoch ${s.epoch}`, { leader: formatId(leader) });
+      s.notice("info", `following ${formatId(leader)} in epoch ${s.epoch}`, { leader: formatId(leader) });
   }
 }
 

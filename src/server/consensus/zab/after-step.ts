@@ -26,7 +26,7 @@ export function afterStep(s: ZabState, commitBefore: number): void {
 function afterCommit(s: ZabState, lead: Leadership, before: number): void {
   if (!s.settled) return;
   if (before <= lead.historyIndex) {
-    s.notice("info", `has committed the first entry of epoch ${s.epoch}`, { index: lead.historyIndex + 1 });
+    s.notice("info", `committed the first entry of epoch ${s.epoch}`, { index: lead.historyIndex + 1 });
     releaseParkedReads(s, lead);
   }
   if (s.memberships.activeIndex > s.commit) return;

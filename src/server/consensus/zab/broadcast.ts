@@ -152,7 +152,7 @@ function adopt(s: ZabState, last: number): void {
   if (s.currentEpoch === s.epoch) return;
   s.currentEpoch = s.epoch;
   s.saveState();
-  s.notice("debug", `adopts epoch ${s.epoch} with its history up to ${last}`, { index: last });
+  s.notice("debug", `adopted epoch ${s.epoch} with its history up to ${last}`, { index: last });
 }
 
 /**
@@ -161,7 +161,7 @@ function adopt(s: ZabState, last: number): void {
  */
 function truncateFrom(s: ZabState, index: number): void {
   assert(index > s.commit, `entry ${index} is committed (up to ${s.commit}) and cannot be replaced`);
-  s.notice("info", `drops ${s.log.lastIndex - index + 1} uncommitted entries from ${index} on`, { index });
+  s.notice("info", `truncating ${s.log.lastIndex - index + 1} uncommitted entries from index ${index}`, { index });
   s.log.truncateFrom(index);
   s.memberships.truncateFrom(index);
   s.writes.truncated(index);

@@ -65,7 +65,7 @@ export function startDiscovery(s: ZabState, epoch: number, transferred: boolean,
   for (const id of allMembers(s.memberships.active)) {
     if (id !== s.id) lead.progress.set(id, newProgress(s, lead, id));
   }
-  s.notice("info", `prepares epoch ${epoch}: ${reason}`, { round: s.round });
+  s.notice("info", `preparing epoch ${epoch}: ${reason}`, { round: s.round });
   for (const p of lead.progress.values()) sendLeaderInfo(s, lead, p);
 }
 
@@ -125,7 +125,7 @@ function detectLostData(s: ZabState, p: Progress, { history }: AckEpoch): void {
   p.lostData = true;
   s.notice(
     "warn",
-    `${formatId(p.id)} came back without entries it had acknowledged: its disk was wiped or rolled back`,
+    `${formatId(p.id)} restarted without entries it had acknowledged: its disk was wiped or rolled back`,
     {
       peer: formatId(p.id),
       acknowledged: p.matchBefore,

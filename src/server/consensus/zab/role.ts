@@ -15,7 +15,7 @@ export function setLeader(s: ZabState, leader: MemberId): void {
     s.isCutOff = false;
   }
   if (leader !== 0n && leader !== s.id) {
-    s.notice("info", `follows ${formatId(leader)} in epoch ${s.epoch}`, { leader: formatId(leader) });
+    s.notice("info", `following ${formatId(leader)} in epoch ${s.epoch}`, { leader: formatId(leader) });
   }
 }
 
@@ -29,7 +29,7 @@ export function resetElectionTimeout(s: ZabState): void {
 /** Ends this member's leadership or its attempt to lead, and refuses the pending reads. */
 export function endLeadership(s: ZabState, reason: string): void {
   if (s.lead === null) return;
-  s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} gives up epoch ${s.epoch}: ${reason}`);
+  s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} steps down in epoch ${s.epoch}: ${reason}`);
   refuseLeaderReads(s, s.lead, reason);
   s.lead = null;
 }

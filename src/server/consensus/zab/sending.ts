@@ -94,7 +94,7 @@ export function requestSnapshot(s: ZabState, lead: Leadership, p: Progress): voi
   const { index } = s.log.base;
   p.becomeSnapshot(index);
   s.out.sendSnapshot.push({ to: p.id, index });
-  s.notice("info", `${formatId(p.id)} is behind entry ${s.log.firstIndex} and gets a snapshot`, {
+  s.notice("info", `${formatId(p.id)} needs entries before ${s.log.firstIndex}: sending a snapshot`, {
     peer: formatId(p.id),
     match: p.match,
     index,

@@ -77,14 +77,14 @@ export class Clients {
   }
 
   /**
-   * Returns a proposal's outcome: "committed", "lost" if another entry was committed at its index, or "open" if
+   * Returns a proposal's outcome: "committed", "lost" if another entry was committed at its index, or "pending" if
    * undecided.
    */
-  outcomeOf(name: string): "committed" | "lost" | "open" {
+  outcomeOf(name: string): "committed" | "lost" | "pending" {
     const { position } = this.byName(name);
-    if (position === null) return "open";
+    if (position === null) return "pending";
     const entry = this.committed[position.index - 1];
-    if (entry === undefined) return "open";
+    if (entry === undefined) return "pending";
     return entry.epoch === position.epoch ? "committed" : "lost";
   }
 

@@ -10,8 +10,8 @@ import type { ScriptedCluster } from "./scripted-cluster.ts";
 
 const filter = (slots: Slots): Filter => ({
   type: slots.has("name") ? slots.text("name") : null,
-  from: slots.has("from") ? slots.end("from") : null,
-  to: slots.has("to") ? slots.end("to") : null,
+  from: slots.has("from") ? slots.endpoint("from") : null,
+  to: slots.has("to") ? slots.endpoint("to") : null,
 });
 
 /** Returns the members listed in the command, or else all other members. */
@@ -22,19 +22,19 @@ function peersOf(cluster: ScriptedCluster, slots: Slots): MemberId[] {
 
 const time: readonly Command<ScriptedCluster>[] = [
   {
-    pattern: "wait {span}",
-    description: "Time passes. What goes back and forth all the time is not recorded.",
-    detail: "news",
-    run: (cluster, slots) => cluster.wait(slots.span()),
+    pattern: "wait {duration}",
+    description: "Advances time. Periodic messages such as heartbeats are not recorded.",
+    detail: "nonPeriodic",
+    run: (cluster, slots) => cluster.wait(slots.duration()),
   },
   {
     pattern: "{member} times out",
-    description: "Time passes, and only this member's process gets to notice, until it acts: its election is due.",
+    description: "Advances time and ticks only this member, until its election timeout expires.",
     run: (cluster, slots) => cluster.timeOut(slots.member()),
   },
   {
     pattern: "elect {member}",
-    description: "Lets this member, and nobody else, time out until it leads. Recorded is only how all stand then.",
+    description: "Lets only this member time out until it is elected. Records only the status changes.",
     detail: "nothing",
     run: (cluster, slots) => {
       for (let tries = 0; cluster.engine(slots.member()).status.role !== "leader"; tries++) {
@@ -45,14 +45,14 @@ const time: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "clock of {member} runs at {count} %",
-    description: "Of true time, from now on.",
+    description: "Sets the member's clock rate, relative to real time.",
     run: (cluster, slots) => cluster.setClockRate(slots.member(), slots.number() / 100),
   },
   {
-    pattern: "clock of {member} goes back {span}",
-    description: "As no monotonic clock may.",
+    pattern: "clock of {member} goes back {duration}",
+    description: "Sets the member's clock back, which violates monotonicity.",
     run: (cluster, slots) => {
-      cluster.member(slots.member()).offset -= slots.span();
+      cluster.member(slots.member()).offset -= slots.duration();
     },
   },
 ];
@@ -60,22 +60,22 @@ const time: readonly Command<ScriptedCluster>[] = [
 const links: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "cut {member} off",
-    description: "From everybody, both ways.",
+    description: "Partitions the member from all others, in both directions.",
     run: (cluster, slots) => cutBetween(cluster, slots.member(), peersOf(cluster, slots)),
   },
   {
     pattern: "cut {member} from {members}",
-    description: "Both ways.",
+    description: "Cuts the links in both directions.",
     run: (cluster, slots) => cutBetween(cluster, slots.member(), peersOf(cluster, slots)),
   },
   {
     pattern: "cut {from:member} -> {to:member}",
-    description: "This way only.",
+    description: "Cuts the link in one direction.",
     run: (cluster, slots) => cluster.network.cut(slots.member("from"), slots.member("to")),
   },
   {
-    pattern: "mend {member} with {members}",
-    description: "Both ways.",
+    pattern: "reconnect {member} with {members}",
+    description: "Restores the links in both directions.",
     run: (cluster, slots) => {
       for (const peer of slots.members()) {
         cluster.network.restore(slots.member(), peer);
@@ -83,15 +83,19 @@ const links: readonly Command<ScriptedCluster>[] = [
       }
     },
   },
-  { pattern: "heal", description: "Mends all cuts, and loses nothing any more.", run: ({ network }) => network.heal() },
+  {
+    pattern: "heal",
+    description: "Restores all links and cancels every `lose`.",
+    run: ({ network }) => network.heal(),
+  },
   {
     pattern: "{member} loses its link to {peer:member}",
-    description: "The engine is told so.",
+    description: "Reports a link failure to the engine.",
     run: (cluster, slots) => cluster.feed(slots.member(), { type: "linkLost", peer: slots.member("peer") }),
   },
   {
     pattern: "{member} gets its link to {peer:member} back",
-    description: "The engine is told so.",
+    description: "Reports to the engine that the link is up.",
     run: (cluster, slots) => cluster.feed(slots.member(), { type: "linkUp", peer: slots.member("peer") }),
   },
 ];
@@ -105,58 +109,58 @@ function cutBetween({ network }: ScriptedCluster, id: MemberId, peers: readonly 
 
 const messages: readonly Command<ScriptedCluster>[] = [
   {
-    pattern: "hold[ {name}] {from:end} -> {to:end}",
+    pattern: "hold[ {name}] {from:endpoint} -> {to:endpoint}",
     description:
-      "Keeps messages of this type, or all, on these links from now on. `*` is everybody. Types are as transcripts say; `snapshot` is one.",
+      "Holds all later messages on these links, or only those of one type. `*` matches any member. Types are named as in transcripts, including `snapshot`.",
     run: (cluster, slots) => cluster.network.hold(filter(slots)),
   },
   {
-    pattern: "lose {name} {from:end} -> {to:end}",
-    description: "Loses messages of this type, until `heal`.",
+    pattern: "lose {name} {from:endpoint} -> {to:endpoint}",
+    description: "Drops all later messages of this type, until `heal`.",
     run: (cluster, slots) => cluster.network.lose(filter(slots)),
   },
   {
-    pattern: "deliver last[ {name}] {from:end} -> {to:end}",
-    description: "The newest held one that fits.",
+    pattern: "deliver last[ {name}] {from:endpoint} -> {to:endpoint}",
+    description: "Delivers the newest matching held message.",
     run: (cluster, slots) => deliver(cluster, filter(slots), -1),
   },
   {
-    pattern: "deliver all[ {name}] {from:end} -> {to:end}",
-    description: "All that fit and are held now, in order.",
+    pattern: "deliver all[ {name}] {from:endpoint} -> {to:endpoint}",
+    description: "Delivers all matching held messages, in order.",
     run: (cluster, slots) => {
       for (const packet of cluster.network.find(filter(slots))) cluster.deliver(cluster.network.take(packet));
     },
   },
   {
-    pattern: "deliver[ {name}] {from:end} -> {to:end}",
-    description: "Brings the oldest held one that fits to its receiver.",
+    pattern: "deliver[ {name}] {from:endpoint} -> {to:endpoint}",
+    description: "Delivers the oldest matching held message.",
     run: (cluster, slots) => deliver(cluster, filter(slots), 0),
   },
   {
-    pattern: "duplicate[ {name}] {from:end} -> {to:end}",
-    description: "Brings a copy of the oldest held one that fits, which stays held.",
+    pattern: "duplicate[ {name}] {from:endpoint} -> {to:endpoint}",
+    description: "Delivers a copy of the oldest matching held message. The original stays held.",
     run: (cluster, slots) => cluster.deliver(oldest(cluster, filter(slots))),
   },
   {
-    pattern: "drop all[ {name}] {from:end} -> {to:end}",
-    description: "All that fit and are held now are lost.",
+    pattern: "drop all[ {name}] {from:endpoint} -> {to:endpoint}",
+    description: "Drops all matching held messages.",
     run: ({ network }, slots) => {
       for (const packet of network.find(filter(slots))) network.take(packet).onDropped();
     },
   },
   {
-    pattern: "drop[ {name}] {from:end} -> {to:end}",
-    description: "The oldest held one that fits is lost.",
+    pattern: "drop[ {name}] {from:endpoint} -> {to:endpoint}",
+    description: "Drops the oldest matching held message.",
     run: (cluster, slots) => cluster.network.take(oldest(cluster, filter(slots))).onDropped(),
   },
   {
     pattern: "stop holding",
-    description: "Holds nothing any more from now on; what is held already stays so.",
+    description: "Cancels every `hold` of messages. Messages that are already held stay held.",
     run: ({ network }) => network.stopHoldingAll(),
   },
   {
-    pattern: "stop holding[ {name}] {from:end} -> {to:end}",
-    description: "Ends the `hold` that was said with the same words.",
+    pattern: "stop holding[ {name}] {from:endpoint} -> {to:endpoint}",
+    description: "Cancels the `hold` with the same filter.",
     run: ({ network }, slots) => network.stopHolding(filter(slots)),
   },
 ];
@@ -173,14 +177,14 @@ function deliver(cluster: ScriptedCluster, packetFilter: Filter, at: number): vo
 const disks: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "hold disk of {member}",
-    description: "Its writes stay under way.",
+    description: "Keeps the member's writes in flight.",
     run: (cluster, slots) => {
       cluster.member(slots.member()).diskDelayMs = Number.POSITIVE_INFINITY;
     },
   },
   {
     pattern: "release disk of {member}",
-    description: "Its disk works again, and finishes what is under way.",
+    description: "Completes the in-flight writes and stops holding new ones.",
     run: (cluster, slots) => {
       cluster.member(slots.member()).diskDelayMs = 0;
       cluster.sync(slots.member());
@@ -188,23 +192,24 @@ const disks: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "finish {count} write(s) of {member}",
-    description: "The oldest ones under way become durable.",
+    description: "Makes the oldest in-flight writes durable.",
     run: (cluster, slots) => cluster.sync(slots.member(), slots.number()),
   },
   {
     pattern: "wipe disk of {member}",
-    description: "Of a member that is down: it will start with an empty one.",
+    description: "Erases the disk of a stopped member.",
     run: (cluster, slots) =>
       cluster.damageDisk(slots.member(), (disk) => Object.assign(disk, { state: null, snapshot: null, entries: [] })),
   },
   {
     pattern: "roll disk of {member} back to {count}",
-    description: "Of a member that is down: entries behind this one are gone, and nothing shows it.",
+    description:
+      "Removes the entries after this index from a stopped member's disk. Its storage does not detect the loss.",
     run: (cluster, slots) => cluster.damageDisk(slots.member(), (disk) => truncateAfter(disk, slots.number())),
   },
   {
-    pattern: "damage disk of {member} behind {count}",
-    description: "Of a member that is down: entries behind this one are gone, and its storage knows.",
+    pattern: "damage disk of {member} after {count}",
+    description: "Removes the entries after this index from a stopped member's disk. Its storage detects the loss.",
     run: (cluster, slots) =>
       cluster.damageDisk(slots.member(), (disk) => {
         truncateAfter(disk, slots.number());
@@ -221,17 +226,17 @@ const processes: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "crash {member}[ keeping {count} write(s)]",
     description:
-      "Ends its process. Of the writes under way the first so many reached the disk; none if nothing is said.",
+      "Kills the process. Only the given number of in-flight writes (default 0) reach the disk, oldest first.",
     run: (cluster, slots) => cluster.crash(slots.member(), slots.has("count") ? slots.number() : 0),
   },
   {
     pattern: "start {member}",
-    description: "A member that is down starts from its disk.",
+    description: "Starts a stopped member from its disk.",
     run: (cluster, slots) => cluster.start(slots.member()),
   },
   {
     pattern: "restart {member}",
-    description: "Crash, losing the writes under way, and start.",
+    description: "Crashes the member, losing its in-flight writes, and starts it.",
     run: (cluster, slots) => {
       cluster.crash(slots.member());
       cluster.start(slots.member());
@@ -239,28 +244,28 @@ const processes: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "pause {member}",
-    description: "Stops its process (SIGSTOP): what arrives waits.",
+    description: "Suspends the process, like SIGSTOP. Its inputs are queued.",
     run: (cluster, slots) => cluster.pause(slots.member()),
   },
   {
     pattern: "resume {member}",
-    description: "Lets it go on: what waited comes in.",
+    description: "Resumes the process and delivers the queued inputs.",
     run: (cluster, slots) => cluster.resume(slots.member()),
   },
   {
     pattern: "hold applying on {member}",
-    description: "Its state machine stands still: entries are committed there, but not applied.",
+    description: "Pauses the state machine: entries are committed but not applied.",
     run: (cluster, slots) => cluster.holdApplying(slots.member()),
   },
   {
     pattern: "release applying on {member}",
-    description: "Its state machine goes on.",
+    description: "Resumes the state machine.",
     run: (cluster, slots) => cluster.releaseApplying(slots.member()),
   },
   {
     pattern: "take a snapshot on {member}[ keeping {count} entries]",
     description:
-      "Of all that is applied there; the engine forgets the entries before, but for the last so many of them.",
+      "Snapshots the applied state and compacts the log, keeping the given number of applied entries (default 0).",
     run: (cluster, slots) => cluster.takeSnapshot(slots.member(), slots.has("count") ? slots.number() : 0),
   },
 ];
@@ -268,7 +273,7 @@ const processes: readonly Command<ScriptedCluster>[] = [
 const clients: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "propose {names} on {member}[ in epoch {count}]",
-    description: "One after the other; in the epoch that the member is in if nothing is said.",
+    description: "Proposes the values in order. The epoch defaults to the member's current one.",
     run: (cluster, slots) => {
       const epoch = slots.has("count") ? slots.number() : undefined;
       for (const name of slots.names()) propose(cluster, slots.member(), name, encodeValue(name), epoch);
@@ -276,7 +281,7 @@ const clients: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "propose {count} entries {name} on {member}[ of {size:count} bytes each]",
-    description: "Called e1, e2, ... if the name is e.",
+    description: "Proposes numbered values: e1, e2, ... for the name e.",
     run: (cluster, slots) => {
       const size = slots.has("size") ? slots.number("size") : 0;
       for (let i = 1; i <= slots.number(); i++) {
@@ -287,7 +292,7 @@ const clients: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "read {name} on {member}",
-    description: "Asks this member for the value that was put last.",
+    description: "Starts a linearizable read of the last value written.",
     run: (cluster, slots) => {
       const id = cluster.clients.begin(slots.text("name"), cluster.engine(slots.member()).status.id);
       cluster.feed(slots.member(), { type: "read", id });
@@ -295,7 +300,7 @@ const clients: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "change on {member}: {text}",
-    description: "Changes who takes part: `add voter 4, add learner 5, promote 5, demote 2, remove 3`, all at once.",
+    description: "Proposes one membership change, such as `add voter 4, add learner 5, promote 5, demote 2, remove 3`.",
     run: (cluster, slots) => {
       const id = cluster.clients.beginUnnamed("the change", slots.member());
       const change = parseChange(slots.text("text"));
@@ -304,7 +309,7 @@ const clients: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "transfer from {member}[ to {to:member}]",
-    description: "Hands leadership over; to whom the leader thinks best if nothing is said.",
+    description: "Transfers leadership. By default the leader selects the target.",
     run: (cluster, slots) => {
       const id = cluster.clients.beginUnnamed("the transfer", slots.member());
       cluster.feed(slots.member(), { type: "transfer", id, to: slots.has("to") ? slots.member("to") : 0n });

@@ -41,15 +41,19 @@ function logOf(cluster: ScriptedCluster, id: MemberId): string {
 }
 
 function hasState(cluster: ScriptedCluster, slots: Slots): boolean {
-  const { role, settled, untrusted, diskStalled } = cluster.engine(slots.member()).status;
-  const states = [`a ${role}`, settled && "settled", untrusted && "untrusted", diskStalled && "stalled"];
+  const { role, untrusted, diskStalled } = cluster.engine(slots.member()).status;
+  const states = [`a ${role}`, untrusted && "untrusted", diskStalled && "stalled"];
   return states.includes(slots.text("text"));
+}
+
+function expectCommittedInEpoch(cluster: ScriptedCluster, id: MemberId, expected: boolean): void {
+  expectEqual(cluster, cluster.engine(id).status.settled, expected, `${id} having committed in its epoch`);
 }
 
 const leadership: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "{member} leads[ epoch {count}]",
-    description: "It is a leader, in this epoch.",
+    description: "The member is a leader, optionally in the given epoch.",
     run: (cluster, slots) => {
       const { role, epoch } = cluster.engine(slots.member()).status;
       expectEqual(cluster, role, "leader", `the role of ${slots.member()}`);
@@ -58,23 +62,23 @@ const leadership: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "only {member} leads",
-    description: "Nobody else believes to.",
+    description: "No other member considers itself leader.",
     run: (cluster, slots) => expectEqual(cluster, leaders(cluster), [slots.member()], "the list of leaders"),
   },
   {
-    pattern: "nobody leads",
-    description: "Nobody believes to.",
+    pattern: "no leader",
+    description: "No member considers itself leader.",
     run: (cluster) => expectEqual(cluster, leaders(cluster), "", "the list of leaders"),
   },
   {
     pattern: "{member} does not lead",
-    description: "Another role than leader, or down.",
+    description: "The member has another role or is down.",
     run: (cluster, slots) =>
       expectEqual(cluster, leaders(cluster).includes(slots.member()), false, `${slots.member()} leading`),
   },
   {
     pattern: "{member} follows {leader:member}",
-    description: "It believes that this one leads.",
+    description: "The member considers the other one its leader.",
     run: (cluster, slots) =>
       expectEqual(
         cluster,
@@ -85,7 +89,7 @@ const leadership: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "{member} is in epoch {count}",
-    description: "Whatever its role.",
+    description: "The member's current epoch, in any role.",
     run: (cluster, slots) =>
       expectEqual(
         cluster,
@@ -95,28 +99,38 @@ const leadership: readonly Command<ScriptedCluster>[] = [
       ),
   },
   {
+    pattern: "{member} has committed in its epoch",
+    description: "The member is a leader and has committed an entry of its own epoch.",
+    run: (cluster, slots) => expectCommittedInEpoch(cluster, slots.member(), true),
+  },
+  {
+    pattern: "{member} has not committed in its epoch",
+    description: "The negation of the previous expectation.",
+    run: (cluster, slots) => expectCommittedInEpoch(cluster, slots.member(), false),
+  },
+  {
     pattern: "{member} is not {text}",
-    description: "See the next one.",
+    description: "The negation of the next expectation.",
     run: (cluster, slots) =>
       expectEqual(cluster, hasState(cluster, slots), false, `${slots.member()} being ${slots.text("text")}`),
   },
   {
     pattern: "{member} is {text}",
-    description: "`a follower`, `a preCandidate`, `a candidate`; `settled`, `untrusted`, `stalled`.",
+    description: "One of `a follower`, `a preCandidate`, `a candidate`, `untrusted` or `stalled`.",
     run: (cluster, slots) =>
       expectEqual(cluster, hasState(cluster, slots), true, `${slots.member()} being ${slots.text("text")}`),
   },
   {
-    pattern: "{member} hands over to {to:member}",
-    description: "A transfer is under way.",
+    pattern: "{member} transfers to {to:member}",
+    description: "A leadership transfer to this target is in progress.",
     run: (cluster, slots) => {
       const { transferee } = cluster.engine(slots.member()).status;
       expectEqual(cluster, transferee, slots.member("to"), `the target of ${slots.member()}'s transfer`);
     },
   },
   {
-    pattern: "{member} hands over to nobody",
-    description: "No transfer is under way.",
+    pattern: "{member} has no pending transfer",
+    description: "No leadership transfer is in progress.",
     run: (cluster, slots) => {
       const { transferee } = cluster.engine(slots.member()).status;
       expectEqual(cluster, transferee, 0n, `the target of ${slots.member()}'s transfer`);
@@ -127,23 +141,23 @@ const leadership: readonly Command<ScriptedCluster>[] = [
 const calls: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "{names} committed",
-    description: "These proposals took effect.",
+    description: "The proposals are committed.",
     run: (cluster, slots) => {
       for (const name of slots.names())
         expectEqual(cluster, cluster.clients.outcomeOf(name), "committed", `the outcome of ${name}`);
     },
   },
   {
-    pattern: "{names} open",
-    description: "Nothing is committed in their place: they may take effect, or never.",
+    pattern: "{names} pending",
+    description: "No entry is committed at their indexes yet, so their outcome is undecided.",
     run: (cluster, slots) => {
       for (const name of slots.names())
-        expectEqual(cluster, cluster.clients.outcomeOf(name), "open", `the outcome of ${name}`);
+        expectEqual(cluster, cluster.clients.outcomeOf(name), "pending", `the outcome of ${name}`);
     },
   },
   {
     pattern: "{names} lost",
-    description: "Something else is committed in their place.",
+    description: "Other entries are committed at their indexes.",
     run: (cluster, slots) => {
       for (const name of slots.names())
         expectEqual(cluster, cluster.clients.outcomeOf(name), "lost", `the outcome of ${name}`);
@@ -151,29 +165,29 @@ const calls: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "refused: {text}",
-    description: "The last thing that was asked for, for this reason.",
+    description: "The most recent request was refused for this reason.",
     run: (cluster, slots) => {
       const { refused, name } = cluster.clients.last;
       expectEqual(cluster, refused ?? "not refused", slots.text("text"), name);
     },
   },
   {
-    pattern: "taken",
-    description: "The last proposal or change has got a place in the log.",
+    pattern: "accepted",
+    description: "The most recent proposal or membership change was appended to the log.",
     run: (cluster) => {
       const { position, refused, name } = cluster.clients.last;
-      expectEqual(cluster, position === null ? `refused: ${refused}` : "taken", "taken", name);
+      expectEqual(cluster, position === null ? `refused: ${refused}` : "accepted", "accepted", name);
     },
   },
   {
-    pattern: "{name} answers {value:name}",
-    description: "The read was answered with this value; `nothing` if none was put.",
+    pattern: "{name} returns {value:name}",
+    description: "The read returned this value, or `nothing` if no value was written.",
     run: (cluster, slots) =>
       expectEqual(cluster, cluster.clients.byName(slots.text("name")).result, slots.text("value"), "the read result"),
   },
   {
     pattern: "{name} waits",
-    description: "The read is neither answered nor refused.",
+    description: "The read has neither returned nor been refused.",
     run: (cluster, slots) => {
       const { result, refused } = cluster.clients.byName(slots.text("name"));
       expectEqual(cluster, result ?? refused, null, `the result of ${slots.text("name")}`);
@@ -181,7 +195,7 @@ const calls: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "{name} refused: {text}",
-    description: "The read or the proposal, for this reason.",
+    description: "The read or proposal was refused for this reason.",
     run: (cluster, slots) =>
       expectEqual(cluster, cluster.clients.byName(slots.text("name")).refused, slots.text("text"), slots.text("name")),
   },
@@ -190,7 +204,7 @@ const calls: readonly Command<ScriptedCluster>[] = [
 const logs: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "commit {count} on {member}",
-    description: "Its commit index.",
+    description: "The member's commit index.",
     run: (cluster, slots) =>
       expectEqual(
         cluster,
@@ -201,13 +215,13 @@ const logs: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "log of {member}: {text}",
-    description: "All its entries: `1/1 voters 1,2,3, 2/2 no-op, 2/3 x`.",
+    description: "All entries, such as `1/1 voters 1,2,3, 2/2 no-op, 2/3 x`.",
     run: (cluster, slots) =>
       expectEqual(cluster, logOf(cluster, slots.member()), slots.text("text"), `the log of ${slots.member()}`),
   },
   {
     pattern: "log of {member} ends {text}",
-    description: "Its last entry: `2/3`.",
+    description: "The position of the last entry, such as `2/3`.",
     run: (cluster, slots) => {
       const engine = cluster.engine(slots.member());
       const last = engine.entryAt(engine.status.lastIndex);
@@ -232,7 +246,7 @@ const logs: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "durable up to {count} on {member}",
-    description: "The last of its entries that it knows to be on its disk.",
+    description: "The last index that the member knows to be durable.",
     run: (cluster, slots) =>
       expectEqual(
         cluster,
@@ -243,31 +257,31 @@ const logs: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "members on {member}: {text}",
-    description: "Who takes part, as this member sees it: `voters 1,2,3 outgoing 4 learners 5`.",
+    description: "The member's current membership, such as `voters 1,2,3 outgoing 4 learners 5`.",
     run: (cluster, slots) => {
       const { membership } = cluster.engine(slots.member()).status;
       expectEqual(cluster, describeMembership(membership), slots.text("text"), `the membership on ${slots.member()}`);
     },
   },
   {
-    pattern: "{member} knows {peer:member} at {count}",
-    description: "Up to there the leader knows its peer to hold its log durably.",
+    pattern: "{member} tracks {peer:member} at match {count}",
+    description: "The leader's match index for the peer.",
     run: (cluster, slots) => expectEqual(cluster, peer(cluster, slots).match, slots.number(), "the peer's match index"),
   },
   {
-    pattern: "{member} keeps {peer:member} in {name}",
-    description: "How the leader sends to its peer: `probe`, `replicate`, `snapshot`.",
+    pattern: "{member} tracks {peer:member} in state {name}",
+    description: "The leader's progress state for the peer: `probe`, `replicate` or `snapshot`.",
     run: (cluster, slots) =>
       expectEqual(cluster, peer(cluster, slots).state, slots.text("name"), "the peer's progress state"),
   },
   {
-    pattern: "{member} misses data of {peer:member}",
-    description: "The leader noticed that the peer came back with less than it had acknowledged.",
+    pattern: "{member} detects data loss on {peer:member}",
+    description: "The leader has detected that the peer lost acknowledged entries.",
     run: (cluster, slots) => expectEqual(cluster, peer(cluster, slots).lostData, true, "the peer's lostData flag"),
   },
   {
-    pattern: "all agree",
-    description: "Every running member that has joined has applied everything that was committed anywhere.",
+    pattern: "converged",
+    description: "Every running member that has joined has applied all committed entries.",
     run: (cluster) => {
       for (const member of cluster.members.values()) {
         if ((member.engine?.status.lastIndex ?? 0) === 0) continue;
@@ -281,8 +295,8 @@ export const expectationSections: readonly {
   readonly title: string;
   readonly commands: readonly Command<ScriptedCluster>[];
 }[] = [
-  { title: "Who leads", commands: leadership },
-  { title: "What became of calls", commands: calls },
+  { title: "Leadership", commands: leadership },
+  { title: "Request outcomes", commands: calls },
   { title: "Logs", commands: logs },
 ];
 

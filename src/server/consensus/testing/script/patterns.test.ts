@@ -14,11 +14,14 @@ describe("compilePattern", () => {
 
   it("parses member lists, durations, name lists and link endpoints", () => {
     assert.deepEqual(compilePattern("cut {member} from {members}")("cut 1 from 2, 3")?.members(), [2n, 3n]);
-    const wait = compilePattern("wait {span}");
-    assert.deepEqual([wait("wait 2.5 s")?.span(), wait("wait 40 ms")?.span(), wait("wait 40")], [2500, 40, null]);
+    const wait = compilePattern("wait {duration}");
+    assert.deepEqual(
+      [wait("wait 2.5 s")?.duration(), wait("wait 40 ms")?.duration(), wait("wait 40")],
+      [2500, 40, null],
+    );
     assert.deepEqual(compilePattern("propose {names} on {member}")("propose x, y on 1")?.names(), ["x", "y"]);
-    const hold = compilePattern("hold {from:end} -> {to:end}")("hold 1 -> *");
-    assert.deepEqual([hold?.end("from"), hold?.end("to")], [1n, null]);
+    const hold = compilePattern("hold {from:endpoint} -> {to:endpoint}")("hold 1 -> *");
+    assert.deepEqual([hold?.endpoint("from"), hold?.endpoint("to")], [1n, null]);
   });
 
   it("rejects an unknown slot type and a duplicate slot name", () => {
@@ -31,7 +34,7 @@ describe("Commands", () => {
   const executed: string[] = [];
   const commands = new Commands<null>([
     { pattern: "crash {member}", description: "", run: (_, slots) => executed.push(`crash ${slots.member()}`) },
-    { pattern: "wait {span}", description: "", run: () => executed.push("wait") },
+    { pattern: "wait {duration}", description: "", run: () => executed.push("wait") },
   ]);
 
   it("runs the command whose pattern matches the line", () => {
@@ -41,6 +44,6 @@ describe("Commands", () => {
   });
 
   it("lists similar patterns for an unknown command", () => {
-    assert.throws(() => commands.execute(null, "wait long"), /unknown command: wait long\n.*\n {4}wait \{span\}$/);
+    assert.throws(() => commands.execute(null, "wait long"), /unknown command: wait long\n.*\n {4}wait \{duration\}$/);
   });
 });

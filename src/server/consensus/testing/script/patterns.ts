@@ -15,11 +15,11 @@ const kinds = {
   /** `2, 3` */
   members: String.raw`[1-9]\d*(?:, [1-9]\d*)*`,
   /** A sender or receiver: a member ID, or `*` for any member. */
-  end: String.raw`[1-9]\d*|\*`,
+  endpoint: String.raw`[1-9]\d*|\*`,
   count: String.raw`\d+`,
   number: String.raw`-?\d+(?:\.\d+)?`,
   /** `300 ms`, `2.5 s` */
-  span: String.raw`\d+(?:\.\d+)? m?s`,
+  duration: String.raw`\d+(?:\.\d+)? m?s`,
   /** The name of a proposal, a read, a disk image or a message type. */
   name: String.raw`[A-Za-z][\w-]*`,
   /** `x, y` */
@@ -57,7 +57,7 @@ export class Slots {
   }
 
   /** Returns the member in a sender or receiver slot, or null for `*`. */
-  end(slot: string): MemberId | null {
+  endpoint(slot: string): MemberId | null {
     return this.text(slot) === "*" ? null : BigInt(this.text(slot));
   }
 
@@ -70,7 +70,7 @@ export class Slots {
   }
 
   /** Returns a duration in milliseconds. */
-  span(slot = "span"): number {
+  duration(slot = "duration"): number {
     const [value, unit] = this.text(slot).split(" ");
     return Number(value) * (unit === "s" ? 1000 : 1);
   }
@@ -112,7 +112,7 @@ export interface Command<Subject> {
   readonly description: string;
   readonly run: (subject: Subject, slots: Slots) => void;
   /** How much of the command's output is recorded (see `Detail` in transcript.ts). Defaults to everything. */
-  readonly detail?: "news" | "nothing";
+  readonly detail?: "nonPeriodic" | "nothing";
 }
 
 /** A command table. A line runs the first command whose pattern matches. */

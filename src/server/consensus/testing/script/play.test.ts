@@ -13,18 +13,18 @@ const recorded = (...steps: string[]): string[] => {
 
 describe("playing a scenario", () => {
   it("records each engine's effects, and only the status changes for a quiet step", () => {
-    assert.deepEqual(recorded("cluster 1 voter", "elect 1", "propose x on 1", "read r on 1", "expect r answers x"), [
+    assert.deepEqual(recorded("cluster 1 voter", "elect 1", "propose x on 1", "read r on 1", "expect r returns x"), [
       "cluster 1 voter",
       "elect 1",
-      "> 1: leader in epoch 2, log to 2, commit 2",
+      "> 1: leader in epoch 2, last index 2, commit 2",
       "propose x on 1",
-      "> 1 takes x as 2/3",
+      "> 1 accepts x as 2/3",
       "> 1 writes #3: 2/3 x",
       "> 1 commits 2/3 x",
       "read r on 1",
-      "> 1 may answer r at 3",
-      "> 1 answers r: x",
-      "expect r answers x",
+      "> 1 confirms read r at index 3",
+      "> 1 serves read r: x",
+      "expect r returns x",
     ]);
   });
 
@@ -36,7 +36,7 @@ describe("playing a scenario", () => {
   });
 
   it("fails with a diff if the output differs from the recording", () => {
-    const report = run("cluster 1 voter", "elect 1", "> 1: leader in epoch 7, log to 2, commit 2");
+    const report = run("cluster 1 voter", "elect 1", "> 1: leader in epoch 7, last index 2, commit 2");
     assert.match(report ?? "", /^Title\nWhy\.\n\nline 7: elect 1\n {4}- .*epoch 7.*\n {4}\+ .*epoch 2/);
   });
 
@@ -78,7 +78,7 @@ describe("playing a scenario", () => {
       return lines.slice(from, from + 1 + lines.slice(from).findIndex((line) => !line.startsWith(">"))).slice(0, -1);
     };
     assert.deepEqual(after("deliver last append 1 -> 2").slice(0, 1), [
-      "> 2 -> 1 [2] appendResponse: not after 4, at best after 2/2",
+      "> 2 -> 1 [2] appendResponse: rejected at 4, hint 2/2",
     ]);
     assert.deepEqual(after("drop 1 -> 2"), []);
   });

@@ -97,7 +97,7 @@ function runCommand(cluster: ScriptedCluster, line: string): readonly string[] {
 }
 
 /**
- * Returns one line for each member whose status changed, such as `3: leader in epoch 2, log to 2, commit 2`. Appends
+ * Returns one line for each member whose status changed, such as `3: leader in epoch 2, last index 2, commit 2`. Appends
  * the membership if that changed.
  */
 function describeChanges(

@@ -5,7 +5,7 @@ import { decodeMessage, type Envelope, type Message } from "../../raft/messages.
 import { type FormattedMessage, formatEntries, formatPosition, type ProtocolFormat } from "./format.ts";
 
 const kind = engines.get("raft");
-if (kind === undefined) throw new RangeError("there is no engine called raft");
+if (kind === undefined) throw new RangeError("the raft engine is not registered");
 
 export const raftFormat: ProtocolFormat = {
   kind,
@@ -16,7 +16,7 @@ export const raftFormat: ProtocolFormat = {
   },
   state: (bytes): string => {
     const { epoch, vote, untrusted, promiseMs } = decodeHardState(bytes);
-    const promise = promiseMs > 0 ? `, promises of ${promiseMs} ms` : "";
+    const promise = promiseMs > 0 ? `, lease promise ${promiseMs} ms` : "";
     return `epoch ${epoch}, ${vote === 0n ? "no vote" : `vote ${vote}`}${untrusted ? ", untrusted" : ""}${promise}`;
   },
 };
@@ -35,35 +35,35 @@ const sessionSuffix = (session: number): string => (session === 1 ? "" : `, sess
 function formatMessage(m: Message): string {
   switch (m.type) {
     case "append": {
-      const entries = m.entries.length === 0 ? "nothing" : formatEntries(m.entries);
+      const entries = m.entries.length === 0 ? "no entries" : formatEntries(m.entries);
       const after = formatPosition({ epoch: m.prevEpoch, index: m.prevIndex });
       return `append ${entries} after ${after}, commit ${m.commit}${sessionSuffix(m.session)}`;
     }
     case "appendResponse": {
-      if (m.ok) return `appendResponse: holds up to ${m.index}${sessionSuffix(m.session)}`;
+      if (m.ok) return `appendResponse: match ${m.index}${sessionSuffix(m.session)}`;
       const hint = formatPosition({ epoch: m.hintEpoch, index: m.hintIndex });
-      return `appendResponse: not after ${m.index}, at best after ${hint}${sessionSuffix(m.session)}`;
+      return `appendResponse: rejected at ${m.index}, hint ${hint}${sessionSuffix(m.session)}`;
     }
     case "heartbeat": {
       const commit = formatPosition({ epoch: m.commitEpoch, index: m.commitIndex });
       return `heartbeat${m.wantsResponse ? ` ${m.round}` : ""}, commit ${commit}${m.trusted ? ", trusted again" : ""}`;
     }
     case "heartbeatResponse":
-      return `heartbeatResponse ${m.round}${m.promiseMs > 0 ? `, promises ${m.promiseMs} ms` : ""}${sessionSuffix(m.session)}`;
+      return `heartbeatResponse ${m.round}${m.promiseMs > 0 ? `, lease promise ${m.promiseMs} ms` : ""}${sessionSuffix(m.session)}`;
     case "preVote":
     case "vote": {
       const log = formatPosition({ epoch: m.lastEpoch, index: m.lastIndex });
-      return `${m.type}, log ends ${log}${m.transfer ? ", asked by the leader" : ""}`;
+      return `${m.type}, last entry ${log}${m.transfer ? " (leadership transfer)" : ""}`;
     }
     case "preVoteResponse":
-      return `preVoteResponse for ${m.proposedEpoch}: ${m.granted ? "yes" : "no"}`;
+      return `preVoteResponse for ${m.proposedEpoch}: ${m.granted ? "granted" : "rejected"}`;
     case "voteResponse":
-      return `voteResponse: ${m.granted ? "yes" : "no"}`;
+      return `voteResponse: ${m.granted ? "granted" : "rejected"}`;
     case "timeoutNow":
       return "timeoutNow";
     case "readRequest":
       return "readRequest";
     case "readResponse":
-      return `readResponse: ${m.ok ? `at ${m.index}` : "turned away"}`;
+      return `readResponse: ${m.ok ? `index ${m.index}` : "rejected"}`;
   }
 }

@@ -10,25 +10,28 @@ interface Row {
 
 function table(title: string, prefix: string, rows: readonly Row[]): string {
   const lines = rows.map(({ pattern, description }) => `| \`${prefix}${pattern}\` | ${description} |`);
-  return [`### ${title}`, "", "| reads | does |", "| --- | --- |", ...lines].join("\n");
+  return [`### ${title}`, "", "| Syntax | Description |", "| --- | --- |", ...lines].join("\n");
 }
 
 /** Returns the reference as Markdown, starting at its first heading. */
 export function reference(): string {
-  const engine = { pattern: "engine {name}", description: "Which protocol plays: `raft`, also if nothing is said." };
+  const engine = {
+    pattern: "engine {name}",
+    description: "Selects the protocol. Only `raft`, the default, is supported.",
+  };
   const cluster = {
     pattern: "cluster {parts}",
-    description: "Founds one: `cluster 3 voters, lease reads`. Another begins anew.",
+    description: "Bootstraps a cluster, replacing any previous one: `cluster 3 voters, lease reads`.",
   };
   const quietly = {
     pattern: "quietly {command}",
-    description: "Carries it out and records only how members stand then.",
+    description: "Runs the command and records only the status changes.",
   };
   return [
-    table("The cluster", "", [engine, cluster]),
-    table("In a `cluster` line, separated by commas", "", setupParts),
+    table("Cluster", "", [engine, cluster]),
+    table("Cluster options (comma-separated)", "", setupParts),
     ...sections.map(({ title, commands }) => table(title, "", commands)),
-    table("Any of these", "", [quietly]),
-    ...expectationSections.map(({ title, commands }) => table(`Statements: ${title}`, "expect ", commands)),
+    table("Command prefix", "", [quietly]),
+    ...expectationSections.map(({ title, commands }) => table(`Expectations: ${title}`, "expect ", commands)),
   ].join("\n\n");
 }

@@ -13,7 +13,7 @@
  *     cluster 3 voters
  *     # Comments may appear between steps.
  *     elect 1
- *     > 1: leader in epoch 2, log to 2, commit 2
+ *     > 1: leader in epoch 2, last index 2, commit 2
  */
 
 /** A command and its recorded output. */

@@ -282,7 +282,7 @@ export class ScriptedCluster {
     const onDelivered = (): void => this.feed(to, { type: "message", from, bytes });
     const outcome = this.#offer({ from, to, type, text, onDelivered, onDropped: () => undefined });
     this.#acted = true;
-    if (routine && outcome !== "held" && this.transcript.detail === "news") return;
+    if (routine && outcome !== "held" && this.transcript.detail === "nonPeriodic") return;
     this.#sentLines.push(`${from} -> ${to} ${text}${outcome === "sent" ? "" : ` (${outcome})`}`);
   }
 
@@ -345,7 +345,7 @@ export class ScriptedCluster {
     for (const call of this.clients.pendingReads(id)) {
       if ((call.readIndex ?? 0) > member.applied) continue;
       call.result = this.clients.valueAt(member.applied);
-      this.transcript.record(`${id} answers ${call.name}: ${call.result}`);
+      this.transcript.record(`${id} serves read ${call.name}: ${call.result}`);
     }
   }
 

@@ -17,32 +17,40 @@ interface Draft {
 const option = (pattern: string, description: string, set: (draft: Draft, value: number) => void): Command<Draft> => ({
   pattern,
   description,
-  run: (draft, slots) => set(draft, slots.has("span") ? slots.span() : slots.number()),
+  run: (draft, slots) => set(draft, slots.has("duration") ? slots.duration() : slots.number()),
 });
 
 /** The comma-separated parts of a `cluster` line. IDs are assigned to voters first, then learners, then joiners. */
 export const setupParts: readonly Command<Draft>[] = [
-  option("{count} voter(s)", "Members that found the group.", (draft, n) => (draft.voters = n)),
-  option("{count} learner(s)", "Founding members that do not vote.", (draft, n) => (draft.learners = n)),
+  option("{count} voter(s)", "Initial voters.", (draft, n) => (draft.voters = n)),
+  option("{count} learner(s)", "Initial non-voting members.", (draft, n) => (draft.learners = n)),
   option("{count} joiner(s)", "Members with empty disks, to be added later.", (draft, n) => (draft.joiners = n)),
   {
     pattern: "lease reads",
-    description: "Reads are answered from a lease.",
+    description: "Enables lease-based reads.",
     run: ({ engine }) => (engine.leaseReads = true),
   },
-  option("election timeout {span}", "Default 1 s.", ({ engine }, ms) => (engine.electionTimeoutMs = ms)),
-  option("clock drift {span}", "Default 100 ms.", ({ engine }, ms) => (engine.clockDriftMs = ms)),
-  option("disk stall {span}", "Default 2 s.", ({ engine }, ms) => (engine.diskStallMs = ms)),
+  option("election timeout {duration}", "Default 1 s.", ({ engine }, ms) => (engine.electionTimeoutMs = ms)),
+  option("clock drift {duration}", "Default 100 ms.", ({ engine }, ms) => (engine.clockDriftMs = ms)),
+  option("disk stall {duration}", "Default 2 s.", ({ engine }, ms) => (engine.diskStallMs = ms)),
   option(
     "messages of {count} byte(s)",
-    "The most entry bytes in one message, but at least one entry. Default 1024.",
+    "Limit on the entry bytes per message. One entry is always allowed. Default 1024.",
     ({ engine }, bytes) => (engine.maxMessageBytes = bytes),
   ),
-  option("window of {count} messages", "Default 8.", ({ engine }, n) => (engine.maxInflightMessages = n)),
-  option("{count} uncommitted bytes", "Default 65536.", ({ engine }, bytes) => (engine.maxUncommittedBytes = bytes)),
+  option(
+    "window of {count} messages",
+    "Limit on in-flight appends per peer. Default 8.",
+    ({ engine }, n) => (engine.maxInflightMessages = n),
+  ),
+  option(
+    "{count} uncommitted bytes",
+    "Limit on the uncommitted log. Default 65536.",
+    ({ engine }, bytes) => (engine.maxUncommittedBytes = bytes),
+  ),
   {
-    pattern: "unwatched",
-    description: "The safety properties do not look on: for losses that no group can bear.",
+    pattern: "no safety checks",
+    description: "Disables the safety checks, for data loss beyond what a cluster can tolerate.",
     run: (draft) => (draft.checkSafety = false),
   },
 ];
