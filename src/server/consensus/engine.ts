@@ -294,7 +294,7 @@ export interface Status {
   /** The value of `EngineOptions.flexibleQuorum.phase2`, or undefined if commits need a majority. */
   readonly phase2Quorum?: number | undefined;
   /** Whether a leader has committed an entry of its own epoch (reads and reconfigurations are possible). */
-  readonly settled: boolean;
+  readonly committedInEpoch: boolean;
   readonly transferee: MemberId;
   readonly untrusted: boolean;
   readonly diskStalled: boolean;

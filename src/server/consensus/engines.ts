@@ -4,7 +4,7 @@ import { type EngineName, engineNames } from "./engine-names.ts";
 import { paxosKind } from "./paxos/kind.ts";
 import { acceptedEpochs as raftAcceptedEpochs } from "./raft/accepted-epochs.ts";
 import { genesis as raftGenesis } from "./raft/genesis.ts";
-import { raftPeek } from "./raft/inspect.ts";
+import { raftInspector } from "./raft/inspect.ts";
 import { Raft } from "./raft/raft.ts";
 import { zabKind } from "./zab/kind.ts";
 
@@ -12,7 +12,7 @@ const raft: EngineKind = {
   name: "raft",
   create: (options, start, now) => new Raft(options, start, now),
   genesis: raftGenesis,
-  inspector: raftPeek,
+  inspector: raftInspector,
   acceptedEpochs: raftAcceptedEpochs,
 };
 

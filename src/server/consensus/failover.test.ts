@@ -35,10 +35,12 @@ describe("a leader whose only reachable quorum includes a stalled disk", () => {
       const cluster = new Cluster(kind, { seed: 11, voters: [1n, 2n, 3n, 4n, 5n] });
       const leader = cluster.elect();
       cluster.run(500);
-      const [stalled = 0n, mute = 0n, deaf = 0n] = [...cluster.members.keys()].filter((id) => id !== leader);
+      const [stalled = 0n, cannotSend = 0n, cannotReceive = 0n] = [...cluster.members.keys()].filter(
+        (id) => id !== leader,
+      );
       cluster.member(stalled).diskDelayMs = Number.POSITIVE_INFINITY;
-      cluster.network.cutOneWay(mute, leader);
-      cluster.network.cutOneWay(leader, deaf);
+      cluster.network.cutOneWay(cannotSend, leader);
+      cluster.network.cutOneWay(leader, cannotReceive);
       cluster.propose(leader, new Uint8Array([1]));
       cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 30_000, "a new leader");
       const call = cluster.propose(cluster.elect(), new Uint8Array([2]));

@@ -19,9 +19,9 @@ export interface InspectedMessage {
    * The index up to which the sender claims that its log is durable (and matches the leader's, in an acknowledgement).
    * 0 if it makes no claim.
    */
-  readonly holds: number;
-  /** Epoch of the sender's entry at index `holds`, or null if the message does not include it. */
-  readonly holdsEpoch: number | null;
+  readonly durableIndex: number;
+  /** Epoch of the sender's entry at index `durableIndex`, or null if the message does not include it. */
+  readonly durableIndexEpoch: number | null;
   /**
    * Lease promise in ms: for this long the sender helps to elect only the receiver, even after a restart. 0 if there is
    * none.

@@ -28,7 +28,7 @@ const FIELDS = {
   ...all(["epoch", "round", "proposedEpoch", "requestedRound"], 3),
   ...all(["index", "prevIndex", "lastIndex", "hintIndex", "commitIndex", "commit", "decided", "held"], 4),
   ...all(["first", "from", "resumes"], 5),
-  ...all(["ok", "granted", "wantsResponse", "trusted", "settled", "counts", "adopted", "leads"], true),
+  ...all(["ok", "granted", "wantsResponse", "trusted", "hasLeader", "counts", "adopted", "leads"], true),
   ...all(["untrusted", "stalled", "transfer", "refuses", "newLeader"], false),
   part: 1,
   entries,

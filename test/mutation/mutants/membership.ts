@@ -97,7 +97,7 @@ export const membership: readonly Mutant[] = [
       {
         file: reconfiguration,
         text:
-          "  if (!s.settled) {\n" +
+          "  if (!s.committedInEpoch) {\n" +
           '    out.refuse(id, "not settled", `the first entry of epoch ${s.epoch} is not committed yet: try again soon`);\n  } else if',
         replacement: "  if",
       },

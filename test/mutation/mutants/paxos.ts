@@ -2,7 +2,7 @@
 import type { Mutant } from "../mutant.ts";
 
 const proposer = "src/server/consensus/paxos/proposer.ts";
-const choice = "src/server/consensus/paxos/choice.ts";
+const choice = "src/server/consensus/paxos/value-selection.ts";
 const replication = "src/server/consensus/paxos/replication.ts";
 const quorums = "src/server/consensus/paxos/quorums.ts";
 const acceptor = "src/server/consensus/paxos/acceptor.ts";
@@ -440,7 +440,7 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/common/reads.ts",
-        text: "  if (!s.settled) lead.reads.park(origin);\n  else if (hasValidLease",
+        text: "  if (!s.committedInEpoch) lead.reads.park(origin);\n  else if (hasValidLease",
         replacement: "  if (hasValidLease",
       },
     ],

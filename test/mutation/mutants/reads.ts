@@ -14,7 +14,7 @@ export const reads: readonly Mutant[] = [
     patches: [
       {
         file: readsFile,
-        text: "  if (!s.settled) lead.reads.park(origin);\n  else if (hasValidLease(s, lead))",
+        text: "  if (!s.committedInEpoch) lead.reads.park(origin);\n  else if (hasValidLease(s, lead))",
         replacement: "  if (hasValidLease(s, lead))",
       },
     ],

@@ -274,8 +274,8 @@ export const zab: readonly Mutant[] = [
       },
       {
         file: broadcast,
-        text: "  const holds = known === null ? m.prevIndex <= s.commit : known === m.prevEpoch;",
-        replacement: "  const holds = known === null ? m.prevIndex <= s.commit : known <= m.prevEpoch;",
+        text: "  const matches = known === null ? m.prevIndex <= s.commit : known === m.prevEpoch;",
+        replacement: "  const matches = known === null ? m.prevIndex <= s.commit : known <= m.prevEpoch;",
       },
     ],
   },

@@ -25,7 +25,7 @@ import { expireForwardedReads, forwardReads, onRead } from "./reads.ts";
 import { type ValidChange, validateChange } from "./reconfiguration.ts";
 import { type BaseLeadership, type EngineState, isOnlyVoter, leaderHint } from "./state.ts";
 import { EngineStatus } from "./status.ts";
-import { StatusWatch } from "./status-watch.ts";
+import { StatusTracker } from "./status-tracker.ts";
 import { onTransfer } from "./transfer.ts";
 
 /**
@@ -87,7 +87,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
   readonly #protocol: Protocol<S, L, B>;
   readonly #state: S;
   readonly #before: B;
-  readonly #statusTracker = new StatusWatch();
+  readonly #statusTracker = new StatusTracker();
   #status: EngineStatus | null = null;
 
   constructor(protocol: Protocol<S, L, B>, state: S, before: B) {

@@ -35,7 +35,7 @@ export function onRead(s: EngineState, id: number): void {
 }
 
 function readAsLeader(s: EngineState, lead: BaseLeadership, origin: ReadOrigin): void {
-  if (!s.settled) lead.reads.park(origin);
+  if (!s.committedInEpoch) lead.reads.park(origin);
   else if (hasValidLease(s, lead)) completeRead(s, origin, s.commit);
   else lead.reads.add(origin);
 }
@@ -121,7 +121,7 @@ interface Requester {
  * Whether the request itself confirms leadership for the reads that it covers. It proves nothing for any other read.
  */
 function requestConfirmsLeadership(s: EngineState, p: BaseProgress, requester: Requester): boolean {
-  if (!s.settled || requester.epoch !== s.epoch) return false;
+  if (!s.committedInEpoch || requester.epoch !== s.epoch) return false;
   if (requester.untrusted || p.untrusted || requester.incarnation !== p.incarnation) return false;
   return s.hasCommitQuorum((id) => id === s.id || id === p.id);
 }

@@ -26,7 +26,7 @@ export function validateChange(
   change: MembershipChange,
 ): ValidChange | null {
   const { membership: current, out } = s;
-  if (!s.settled) {
+  if (!s.committedInEpoch) {
     out.refuse(id, "not settled", `the first entry of epoch ${s.epoch} is not committed yet: try again soon`);
   } else if (s.memberships.activeIndex > s.commit || isJoint(current)) {
     out.refuse(

@@ -134,7 +134,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   }
 
   /** Whether this member leads and has committed an entry of its own epoch. */
-  abstract get settled(): boolean;
+  abstract get committedInEpoch(): boolean;
 
   /** Encodes the state to persist with the write that is being issued. */
   abstract encodeState(): Uint8Array;

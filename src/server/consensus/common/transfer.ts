@@ -107,7 +107,7 @@ export function maybeTransferToPreferred(s: EngineState, lead: BaseLeadership, r
   }
   lead.commitAtHeartbeat = s.commit;
   if (best === null || lead.transfer !== null || !s.transferBackoff.hasElapsed(s.now)) return;
-  if (!s.settled || reconfiguring) return;
+  if (!s.committedInEpoch || reconfiguring) return;
   s.transferBackoff.begin(s.now);
   startTransfer(s, lead, best.id);
 }

@@ -62,11 +62,12 @@ export class CommitRule implements Property {
     leader: ObservedMember,
     { index, epoch }: Position,
     relation: string,
-    holds: (id: MemberId) => boolean,
+    hasEntry: (id: MemberId) => boolean,
   ): void {
     const { before, now, options } = leader;
-    if (isCommitQuorum(before.membership, options, holds) || isCommitQuorum(now.membership, options, holds)) return;
-    const holders = voters(before.membership).filter(holds);
+    if (isCommitQuorum(before.membership, options, hasEntry) || isCommitQuorum(now.membership, options, hasEntry))
+      return;
+    const holders = voters(before.membership).filter(hasEntry);
     const holderList = holders.length === 0 ? "no member" : holders.map((id) => id.toString(16)).join(",");
     violated(
       this,

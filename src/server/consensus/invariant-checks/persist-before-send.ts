@@ -45,7 +45,7 @@ export class PersistBeforeSend implements Property {
   }
 
   messageSeen(sender: ObservedMember, to: MemberId, message: InspectedMessage): void {
-    const { type, epoch, vote, holds, promiseMs } = message;
+    const { type, epoch, vote, durableIndex, promiseMs } = message;
     if (promiseMs > sender.durablePromiseMs) {
       const known = `only ${sender.durablePromiseMs} ms are persisted`;
       violated(this, sender, `promises ${to.toString(16)} ${promiseMs} ms, of which ${known}`, { to, promiseMs });
@@ -67,28 +67,28 @@ export class PersistBeforeSend implements Property {
         );
       }
     }
-    if (holds > 0 && !this.#isDurable(sender, message)) {
+    if (durableIndex > 0 && !this.#isDurable(sender, message)) {
       violated(
         this,
         sender,
-        `claims (${type}) in epoch ${epoch} that it holds entry ${holds}, but its durable log ends at ${sender.durable.last}`,
+        `claims (${type}) in epoch ${epoch} that it holds entry ${durableIndex}, but its durable log ends at ${sender.durable.last}`,
         {
           to,
-          index: holds,
+          index: durableIndex,
           durable: sender.durable.last,
-          durableEpochThere: sender.durable.epochAt(holds),
+          durableEpochThere: sender.durable.epochAt(durableIndex),
         },
       );
     }
   }
 
-  #isDurable(sender: ObservedMember, { epoch, holds, holdsEpoch }: InspectedMessage): boolean {
-    if (sender.snapshot.index >= holds) return true;
-    const wanted = holdsEpoch ?? this.#epochInLeaderLog(epoch, holds);
+  #isDurable(sender: ObservedMember, { epoch, durableIndex, durableIndexEpoch }: InspectedMessage): boolean {
+    if (sender.snapshot.index >= durableIndex) return true;
+    const wanted = durableIndexEpoch ?? this.#epochInLeaderLog(epoch, durableIndex);
     // A candidate's log may be truncated before its request is sent, so it is enough that an earlier durable log had
     // the entry.
     return [sender.durable, ...sender.formerLogs, ...sender.lostLogs].some(
-      (log) => log.last >= holds && (wanted === null || log.contains(holds, wanted)),
+      (log) => log.last >= durableIndex && (wanted === null || log.contains(durableIndex, wanted)),
     );
   }
 

@@ -20,11 +20,11 @@ type QuorumOptions = Pick<EngineOptions, "flexibleQuorum">;
 export function isCommitQuorum(
   membership: Membership,
   { flexibleQuorum = null }: QuorumOptions,
-  holds: (id: MemberId) => boolean,
+  hasEntry: (id: MemberId) => boolean,
 ): boolean {
-  if (flexibleQuorum === null) return isQuorum(membership, holds);
+  if (flexibleQuorum === null) return isQuorum(membership, hasEntry);
   const { voters } = membership;
-  return voters.filter(holds).length >= Math.min(flexibleQuorum.phase2, voters.length);
+  return voters.filter(hasEntry).length >= Math.min(flexibleQuorum.phase2, voters.length);
 }
 
 /** Whether these votes elect a leader. They must be a majority and intersect every commit quorum. */

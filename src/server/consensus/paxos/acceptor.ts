@@ -14,10 +14,10 @@
 import { formatId } from "../common/format-id.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry } from "../membership.ts";
-import { sameValue } from "./choice.ts";
 import { decide } from "./decided.ts";
 import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import type { PaxosState } from "./state.ts";
+import { sameValue } from "./value-selection.ts";
 
 /** Maximum distance of an accepted slot from the end of the log. Far above what a leader has in flight. */
 const maxGap = 4096;

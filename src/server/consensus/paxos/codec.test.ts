@@ -6,7 +6,7 @@ import { EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
 import { joined } from "../testing/cluster.ts";
 import { decodeMessage, encodeMessage } from "./codec.ts";
-import { paxosPeek } from "./inspect.ts";
+import { paxosInspector } from "./inspect.ts";
 import type { Envelope, Message } from "./messages.ts";
 import { change, command, noop } from "./testing/harness.ts";
 
@@ -29,8 +29,8 @@ const messages: readonly Message[] = [
     trusted: true,
   },
   { type: "heartbeatResponse", session: 1, beat: 77, sentAt: 1.5, promiseMs: 1000, held: 12, resumes: 15 },
-  { type: "survey", first: 13 },
-  { type: "surveyResponse", requestedRound: 10, granted: true },
+  { type: "preVote", first: 13 },
+  { type: "preVoteResponse", requestedRound: 10, granted: true },
   { type: "prepare", first: 13, transfer: true },
   {
     type: "promise",
@@ -127,14 +127,14 @@ describe("Paxos messages", () => {
 
   it("can be decoded by the inspector", () => {
     const inspect = (message: Message): object => {
-      const { type, epoch, ...rest } = paxosPeek.message(bytesOf(message)) ?? { type: "", epoch: 0 };
+      const { type, epoch, ...rest } = paxosInspector.message(bytesOf(message)) ?? { type: "", epoch: 0 };
       assert.deepEqual([type, epoch], [message.type, 9]);
       return Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== null && value !== 0));
     };
     assert.deepEqual(messages.map(inspect), [
       { lastEntry: 9 },
       { lastEntry: 6 },
-      { holds: 99 },
+      { durableIndex: 99 },
       {},
       { promiseMs: 1000 },
       {},
@@ -146,7 +146,7 @@ describe("Paxos messages", () => {
       {},
       {},
     ]);
-    assert.equal(paxosPeek.message(new Uint8Array(3)), null);
-    assert.equal(paxosPeek.state(new Uint8Array(3)), null);
+    assert.equal(paxosInspector.message(new Uint8Array(3)), null);
+    assert.equal(paxosInspector.state(new Uint8Array(3)), null);
   });
 });

@@ -69,13 +69,13 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       writer.u53(message.resumes);
       return [writer.finish()];
     }
-    case "survey":
+    case "preVote":
     case "prepare": {
       const writer = writeHeader(envelope, message.type, message.type === "prepare" && message.transfer ? 1 : 0, 8);
       writer.u53(message.first);
       return [writer.finish()];
     }
-    case "surveyResponse": {
+    case "preVoteResponse": {
       const writer = writeHeader(envelope, message.type, message.granted ? 1 : 0, 8);
       writer.u53(message.requestedRound);
       return [writer.finish()];
@@ -188,10 +188,10 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
         held: reader.u53(),
         resumes: reader.u53(),
       };
-    case typeNumbers.survey:
-      return { type: "survey", first: decodeFirst(reader) };
-    case typeNumbers.surveyResponse:
-      return { type: "surveyResponse", granted: flag, requestedRound: reader.u53() };
+    case typeNumbers.preVote:
+      return { type: "preVote", first: decodeFirst(reader) };
+    case typeNumbers.preVoteResponse:
+      return { type: "preVoteResponse", granted: flag, requestedRound: reader.u53() };
     case typeNumbers.prepare:
       return { type: "prepare", transfer: flag, first: decodeFirst(reader) };
     case typeNumbers.promise:

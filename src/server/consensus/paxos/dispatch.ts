@@ -58,7 +58,7 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
       return onAccept(s, from, round, m);
     case "heartbeat":
       return onHeartbeat(s, from, round, m);
-    case "survey":
+    case "preVote":
       onPreVote(s, from, envelope, m.first);
       return true;
     case "prepare":
@@ -73,7 +73,7 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
       return onReadResponse(s, from, m.token, m.index, m.ok);
     case "accepted":
     case "heartbeatResponse":
-    case "surveyResponse":
+    case "preVoteResponse":
     case "promise":
     case "nack":
       break;
@@ -81,7 +81,7 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
       return unreachable(m, "message");
   }
   if (round > s.round) return onHigherRound(s, from, round);
-  if (m.type === "surveyResponse") return onPreVoteResponse(s, from, m.requestedRound, m.granted);
+  if (m.type === "preVoteResponse") return onPreVoteResponse(s, from, m.requestedRound, m.granted);
   if (m.type === "nack") return onNack(s, from, m.requestedRound);
   if (round < s.round) return false;
   switch (m.type) {

@@ -6,9 +6,9 @@
  *         +---- leader contact, too many rejections, or a higher round -------------+
  *
  * Phase 1 (proposer.ts) provides safety. This module provides liveness: it lets one proposer complete phase 1, and
- * keeps others from disrupting it. A pre-vote (the `survey` message) changes no persistent state, so a partitioned,
- * removed or lagging member does not raise the round. A candidate that sees a higher round or too many rejections backs
- * off for a random time, which resolves dueling proposers.
+ * keeps others from disrupting it. A pre-vote changes no persistent state, so a partitioned, removed or lagging member
+ * does not raise the round. A candidate that sees a higher round or too many rejections backs off for a random time,
+ * which resolves dueling proposers.
  */
 import type { MemberId } from "../../../environment.ts";
 import { formatId } from "../common/format-id.ts";
@@ -78,7 +78,7 @@ function startPreVote(s: PaxosState): void {
   s.preVotes.set(s.id, true);
   resetElectionTimeout(s);
   s.notice("debug", `starting a pre-vote for round ${s.round + 1}`);
-  for (const id of electorate(s)) if (id !== s.id) s.send(id, { type: "survey", first: s.decided + 1 });
+  for (const id of electorate(s)) if (id !== s.id) s.send(id, { type: "preVote", first: s.decided + 1 });
   tallyPreVotes(s);
 }
 
@@ -110,7 +110,7 @@ export function onPreVote(s: PaxosState, from: MemberId, envelope: Envelope, fir
   if (granted && s.earlyElectionAt !== null)
     s.earlyElectionAt = Math.max(s.earlyElectionAt, s.now + 0.5 * s.options.heartbeatIntervalMs);
   // The response carries this member's round, so that a lagging peer catches up.
-  s.send(from, { type: "surveyResponse", requestedRound, granted });
+  s.send(from, { type: "preVoteResponse", requestedRound, granted });
 }
 
 /** Records a pre-vote response. Only the first one from each peer counts. Returns false if the response is stale. */

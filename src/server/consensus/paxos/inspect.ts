@@ -37,18 +37,18 @@ function u53(bytes: Uint8Array, at: number): number {
   return u32(bytes, at) + u32(bytes, at + 4) * 4294967296;
 }
 
-function peekMessage(bytes: Uint8Array): InspectedMessage | null {
+function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const layout = layouts[bytes[1] ?? 0];
   if (layout === undefined || bytes.length < layout.size) return null;
   const { type } = layout;
   const epoch = u53(bytes, roundOffset);
   const body = headerSize;
-  const base = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
+  const base = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
   switch (type) {
     case "accept":
       return { ...base, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 20) - 1 };
     case "accepted":
-      return { ...base, holds: u53(bytes, body + 4) };
+      return { ...base, durableIndex: u53(bytes, body + 4) };
     case "heartbeatResponse":
       return { ...base, promiseMs: u32(bytes, body + 20) };
     case "prepare":
@@ -60,7 +60,7 @@ function peekMessage(bytes: Uint8Array): InspectedMessage | null {
   }
 }
 
-function peekState(bytes: Uint8Array): InspectedState | null {
+function inspectState(bytes: Uint8Array): InspectedState | null {
   try {
     const { round, proposer, promiseMs } = decodeHardState(bytes);
     return { epoch: round, vote: proposer, promiseMs };
@@ -70,4 +70,4 @@ function peekState(bytes: Uint8Array): InspectedState | null {
   }
 }
 
-export const paxosPeek: EngineInspector = { message: peekMessage, state: peekState };
+export const paxosInspector: EngineInspector = { message: inspectMessage, state: inspectState };

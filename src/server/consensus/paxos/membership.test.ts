@@ -41,7 +41,7 @@ describe("membership", () => {
       c.runUntil(() => c.isCommitted(call), 1_000, "the old voters decide the change");
       c.crash(leader, survivors);
       c.heal();
-      c.runUntil(() => c.leader !== 0n && c.engine(c.leader).status.settled, 10_000, "a leader is elected");
+      c.runUntil(() => c.leader !== 0n && c.engine(c.leader).status.committedInEpoch, 10_000, "a leader is elected");
       const wanted = createMembership([4n, 5n, 6n]);
       c.runUntil(
         () => [4n, 5n, 6n].every((id) => c.member(id).membership.voters.length > 0),
@@ -115,12 +115,12 @@ describe("membership", () => {
       [harness.engine.status.role, harness.engine.status.membership],
       ["follower", createMembership([1n, 4n, 5n])],
     );
-    const surveyed = harness.tick(200).sent;
+    const preVoteMessages = harness.tick(200).sent;
     assert.deepEqual(
-      ofType(surveyed, "survey").map(({ to }) => to),
+      ofType(preVoteMessages, "preVote").map(({ to }) => to),
       [4n, 5n],
     );
-    harness.receive(4n, { type: "surveyResponse", requestedRound: epoch + 1, granted: true });
+    harness.receive(4n, { type: "preVoteResponse", requestedRound: epoch + 1, granted: true });
     assert.equal(harness.engine.status.epoch, epoch + 1);
   });
 

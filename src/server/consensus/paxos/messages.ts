@@ -11,8 +11,8 @@
  *      3 heartbeat          session u32 | to incarnation u32 | beat u64 | sent f64 | decided u64
  *                                                                    flags 1: wants response | 2: trusted again
  *      4 heartbeatResponse  session u32 | beat u64 | sent f64 | promise ms u32 | held u64 | resumes u64
- *      5 survey             first u64
- *      6 surveyResponse     requested round u64                              flags 1: granted
+ *      5 preVote            first u64
+ *      6 preVoteResponse    requested round u64                              flags 1: granted
  *      7 prepare            first u64                                        flags 1: transfer
  *      8 promise            first u64 | decided u64 | reply u32 | part u32 | parts u32 | from u64 | count u32
  *                           | count x (kind u8 | epoch u64 | round u64 | length u32) | data
@@ -21,8 +21,8 @@
  *     11 readRequest        token u64
  *     12 readResponse       token u64 | index u64                            flags 1: ok
  *
- * A survey is a pre-vote. The ballot of an accept, heartbeat or prepare consists of the round in the header and the
- * sender as proposer. In a response, the proposer is the receiver.
+ * The ballot of an accept, heartbeat or prepare consists of the round in the header and the sender as proposer. In a
+ * response, the proposer is the receiver.
  */
 import type { Entry } from "../engine.ts";
 
@@ -138,8 +138,8 @@ export type Message =
   | Heartbeat
   | HeartbeatResponse
   /** Pre-vote: asks whether the receiver would promise the sender's next round, for slot `first` onwards. */
-  | { readonly type: "survey"; readonly first: number }
-  | { readonly type: "surveyResponse"; readonly requestedRound: number; readonly granted: boolean }
+  | { readonly type: "preVote"; readonly first: number }
+  | { readonly type: "preVoteResponse"; readonly requestedRound: number; readonly granted: boolean }
   | Prepare
   | PromiseMessage
   /** Rejects round `requestedRound`. The sender's own round is in the envelope. */
@@ -153,8 +153,8 @@ export const typeNumbers: { readonly [T in Message["type"]]: number } = {
   accepted: 2,
   heartbeat: 3,
   heartbeatResponse: 4,
-  survey: 5,
-  surveyResponse: 6,
+  preVote: 5,
+  preVoteResponse: 6,
   prepare: 7,
   promise: 8,
   nack: 9,

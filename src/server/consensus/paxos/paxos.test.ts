@@ -235,10 +235,10 @@ describe("a Paxos engine", () => {
       fc
         .record({ session, beat: number, decided: number, wantsResponse: fc.boolean(), trusted: fc.boolean() })
         .map((rest): Message => ({ type: "heartbeat", toIncarnation: 0, sentAt: 0, ...rest })),
-      slot.map((first): Message => ({ type: "survey", first })),
+      slot.map((first): Message => ({ type: "preVote", first })),
       fc
         .record({ requestedRound: number, granted: fc.boolean() })
-        .map((rest): Message => ({ type: "surveyResponse", ...rest })),
+        .map((rest): Message => ({ type: "preVoteResponse", ...rest })),
       fc.record({ first: slot, transfer: fc.boolean() }).map((rest): Message => ({ type: "prepare", ...rest })),
       fc
         .record({
@@ -263,7 +263,7 @@ describe("a Paxos engine", () => {
       { weight: 6, arbitrary: fc.record({ from: fc.constantFrom(2n, 3n, 4n), message, ahead: fc.nat({ max: 2 }) }) },
       { weight: 2, arbitrary: fc.constant("sync" as const) },
       { weight: 1, arbitrary: fc.constant("tick" as const) },
-      { weight: 1, arbitrary: fc.constant("stand" as const) },
+      { weight: 1, arbitrary: fc.constant("campaign" as const) },
     );
     fc.assert(
       fc.property(fc.array(action, { maxLength: 40 }), (actions) => {
@@ -271,11 +271,11 @@ describe("a Paxos engine", () => {
         for (const each of actions) {
           if (each === "sync") harness.sync();
           else if (each === "tick") harness.tick(200);
-          else if (each === "stand") {
+          else if (each === "campaign") {
             for (let i = 0; i < 12; i++) harness.tick(200);
             for (const from of [2n, 3n]) {
               harness.receive(from, {
-                type: "surveyResponse",
+                type: "preVoteResponse",
                 requestedRound: harness.engine.status.epoch + 1,
                 granted: true,
               });

@@ -4,7 +4,7 @@
  *
  *     election.ts         timeouts and pre-vote; eligibility.ts decides which members may campaign
  *     proposer.ts         phase 1; candidacy.ts collects the promises
- *     choice.ts           what a new leader proposes; monotonic-epochs.ts drops values that cannot have been chosen
+ *     value-selection.ts  what a new leader proposes; monotonic-epochs.ts drops values that cannot have been chosen
  *     replication.ts      phase 2
  *     acceptor.ts         accepts values into slots; ballots.ts records each slot's round
  *     quorums.ts          the quorums of both phases

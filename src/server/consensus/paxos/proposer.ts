@@ -17,7 +17,6 @@ import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry, type Membership } from "../membership.ts";
 import { accept, openSlots } from "./acceptor.ts";
 import { Candidacy, type PromiseReport } from "./candidacy.ts";
-import { choose, type Report, ReportsContradict } from "./choice.ts";
 import { decide } from "./decided.ts";
 import { canCampaign, electorate, isBoundToLeader, scheduleEarlyElection } from "./eligibility.ts";
 import { becomeLeader } from "./leadership.ts";
@@ -25,6 +24,7 @@ import type { Envelope, Prepare, PromiseMessage, ReportedSlot } from "./messages
 import { hasPhase1, phase1Possible } from "./quorums.ts";
 import { becomeFollower, enterRound, resetElectionTimeout, setLeader } from "./role.ts";
 import type { PaxosState } from "./state.ts";
+import { ConflictingReportsError, choose, type Report } from "./value-selection.ts";
 
 // The proposer's side.
 
@@ -156,7 +156,7 @@ function selectValues(s: PaxosState, candidacy: Candidacy): Entry[] | null {
   try {
     return choose(s.decided + 1, s.log.epochAt(s.decided) ?? 0, reportsOf(s, candidacy));
   } catch (error) {
-    if (!(error instanceof ReportsContradict)) throw error;
+    if (!(error instanceof ConflictingReportsError)) throw error;
     s.notice("warn", `cannot lead round ${s.round}: ${error.message}`, {});
     becomeFollower(s, s.round, 0n, "promises contradict each other");
     return null;

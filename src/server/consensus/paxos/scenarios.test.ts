@@ -115,7 +115,7 @@ describe("phase 1 (scenario 54)", () => {
     const dropUntil = c.time + 10_000;
     const queue = { link: "", at: 0, bytes: 0 };
     c.network.filter = (from, to, { type }, { length }) => {
-      if (from === lagging && type === "surveyResponse") return c.time > dropUntil;
+      if (from === lagging && type === "preVoteResponse") return c.time > dropUntil;
       const link = `${from}>${to}`;
       if (queue.link !== link || queue.at !== c.time) Object.assign(queue, { link, at: c.time, bytes: 0 });
       queue.bytes += length;
@@ -138,8 +138,8 @@ describe("phase 1 (scenario 54)", () => {
     c.crash(dead);
     c.cutBetween(left, right);
     // Drop the first pre-vote to `right`, so that the two voters' rejection counts differ.
-    let surveys = 0;
-    c.network.filter = (from, to, { type }) => type !== "survey" || from !== lagging || to !== right || ++surveys > 1;
+    let preVotes = 0;
+    c.network.filter = (from, to, { type }) => type !== "preVote" || from !== lagging || to !== right || ++preVotes > 1;
     c.start(lagging);
     assert.equal(c.elect(30_000), lagging);
   });
@@ -448,7 +448,7 @@ describe("flexible quorums", () => {
 
   it("drops messages from a member with a different phase 2 size, and refuses to restart with a changed size", () => {
     const harness = new PaxosHarness({ options: flexible, state: { phase2: 1 } });
-    const { sent, notices } = harness.receive(2n, { type: "survey", first: 2 }, { phase2: 2 });
+    const { sent, notices } = harness.receive(2n, { type: "preVote", first: 2 }, { phase2: 2 });
     assert.deepEqual(
       [sent, notices[0]?.message],
       [[], "dropped a message from 2: its flexibleQuorum.phase2 is 2, here it is 1"],

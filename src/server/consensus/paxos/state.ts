@@ -19,7 +19,7 @@ import { hasPhase1, hasPhase2, phase2Reached } from "./quorums.ts";
 
 /** State that exists only while this member is the leader. */
 export interface Leadership extends BaseLeadership<Progress> {
-  /** Slot of the no-op that started this leadership. The leader is `settled` once it is decided. */
+  /** Slot of the no-op that started this leadership. `committedInEpoch` is true once it is decided. */
   readonly noopIndex: number;
   /**
    * The write that persists the leader's own acceptance of the recovered values. The leader counts towards a quorum
@@ -62,7 +62,7 @@ export class PaxosState extends EngineState<Leadership> {
    * known.
    */
   lagRejections = 0;
-  /** Responses to the current pre-vote (survey), by member. True means granted. */
+  /** Responses to the current pre-vote, by member. True means granted. */
   readonly preVotes: Map<MemberId, boolean> = new Map();
   /** The number of promise replies sent in this incarnation and round. */
   replies = 0;
@@ -161,7 +161,7 @@ export class PaxosState extends EngineState<Leadership> {
   }
 
   /** True if this member is the leader and a value of its own round is decided. */
-  get settled(): boolean {
+  get committedInEpoch(): boolean {
     return this.lead !== null && this.decided >= this.lead.noopIndex;
   }
 

@@ -4,29 +4,29 @@ import fc from "fast-check";
 import type { InspectedMessage } from "../inspect.ts";
 import { command } from "../testing/raft-harness.ts";
 import { encodeHardState, noHardState } from "./hard-state.ts";
-import { raftPeek } from "./inspect.ts";
+import { raftInspector } from "./inspect.ts";
 import { encodeMessage, type Message } from "./messages.ts";
 
 const epoch = 2 ** 40 + 3;
 const head = (message: Message): Uint8Array =>
   encodeMessage({ epoch, incarnation: 9, priority: -1, untrusted: true, stalled: false }, message)[0] as Uint8Array;
-const defaults = { vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 } as const;
+const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 } as const;
 const largeIndex = 2 ** 45 + 7;
 
-describe("raftPeek", () => {
+describe("raftInspector", () => {
   it("reads a message's claims about its sender's durable state from the first encoded piece", () => {
     const cases: [Message, Partial<InspectedMessage>][] = [
       [{ type: "voteResponse", granted: true }, { vote: "receiver" }],
       [{ type: "voteResponse", granted: false }, {}],
       [
         { type: "vote", lastIndex: largeIndex, lastEpoch: 5, transfer: true },
-        { vote: "sender", holds: largeIndex, holdsEpoch: 5 },
+        { vote: "sender", durableIndex: largeIndex, durableIndexEpoch: 5 },
       ],
       [{ type: "preVote", lastIndex: largeIndex, lastEpoch: 5, transfer: false }, {}],
       [{ type: "preVoteResponse", proposedEpoch: 4, granted: true }, {}],
       [
         { type: "appendResponse", session: 1, ok: true, index: largeIndex, hintIndex: 0, hintEpoch: 0, lastIndex: 9 },
-        { holds: largeIndex },
+        { durableIndex: largeIndex },
       ],
       [
         { type: "appendResponse", session: 1, ok: false, index: largeIndex, hintIndex: 0, hintEpoch: 0, lastIndex: 9 },
@@ -47,25 +47,25 @@ describe("raftPeek", () => {
       [{ type: "timeoutNow" }, {}],
     ];
     for (const [message, expected] of cases) {
-      assert.deepEqual(raftPeek.message(head(message)), { ...defaults, type: message.type, epoch, ...expected });
+      assert.deepEqual(raftInspector.message(head(message)), { ...defaults, type: message.type, epoch, ...expected });
     }
   });
 
   it("reads the epoch, vote and lease promise from a hard state", () => {
     const state = { ...noHardState, epoch, vote: 3n, promiseMs: 8 };
-    assert.deepEqual(raftPeek.state(encodeHardState(state)), state);
+    assert.deepEqual(raftInspector.state(encodeHardState(state)), state);
   });
 
   it("never throws on arbitrary bytes, and returns null for truncated input", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
-        raftPeek.state(bytes);
-        const found = raftPeek.message(bytes);
+        raftInspector.state(bytes);
+        const found = raftInspector.message(bytes);
         assert.ok(found === null || bytes.length >= 20);
       }),
     );
     const vote = head({ type: "vote", lastIndex: 1, lastEpoch: 1, transfer: false });
-    assert.equal(raftPeek.message(vote.subarray(0, vote.length - 1)), null);
-    assert.equal(raftPeek.state(new Uint8Array(3)), null);
+    assert.equal(raftInspector.message(vote.subarray(0, vote.length - 1)), null);
+    assert.equal(raftInspector.state(new Uint8Array(3)), null);
   });
 });

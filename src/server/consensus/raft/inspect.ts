@@ -38,23 +38,23 @@ function u53(bytes: Uint8Array, at: number): number {
   return u32(bytes, at) + u32(bytes, at + 4) * 4294967296;
 }
 
-function peekMessage(bytes: Uint8Array): InspectedMessage | null {
+function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const layout = layouts[bytes[1] ?? 0];
   if (layout === undefined || bytes.length < layout.size) return null;
   const { type } = layout;
   const flag = ((bytes[2] as number) & 1) !== 0;
   const epoch = u53(bytes, 12);
   const body = headerSize;
-  const base = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
+  const base = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
   switch (type) {
     case "append":
       return { ...base, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 28) };
     case "appendResponse":
-      return flag ? { ...base, holds: u53(bytes, body + 4) } : base;
+      return flag ? { ...base, durableIndex: u53(bytes, body + 4) } : base;
     case "heartbeatResponse":
       return { ...base, promiseMs: u32(bytes, body + 20) };
     case "vote":
-      return { ...base, vote: "sender", holds: u53(bytes, body), holdsEpoch: u53(bytes, body + 8) };
+      return { ...base, vote: "sender", durableIndex: u53(bytes, body), durableIndexEpoch: u53(bytes, body + 8) };
     case "voteResponse":
       return flag ? { ...base, vote: "receiver" } : base;
     default:
@@ -62,7 +62,7 @@ function peekMessage(bytes: Uint8Array): InspectedMessage | null {
   }
 }
 
-function peekState(bytes: Uint8Array): InspectedState | null {
+function inspectState(bytes: Uint8Array): InspectedState | null {
   try {
     return decodeHardState(bytes);
   } catch (error) {
@@ -71,4 +71,4 @@ function peekState(bytes: Uint8Array): InspectedState | null {
   }
 }
 
-export const raftPeek: EngineInspector = { message: peekMessage, state: peekState };
+export const raftInspector: EngineInspector = { message: inspectMessage, state: inspectState };

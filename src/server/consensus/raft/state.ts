@@ -11,7 +11,7 @@ import type { Progress } from "./progress.ts";
 
 /** State that exists only while this member is the leader. */
 export interface Leadership extends BaseLeadership<Progress> {
-  /** Index of the no-op that started this leadership. The leader is `settled` once it is committed. */
+  /** Index of the no-op that started this leadership. `committedInEpoch` is true once it is committed. */
   readonly noopIndex: number;
 }
 
@@ -48,7 +48,7 @@ export class RaftState extends EngineState<Leadership> {
   }
 
   /** True if this member is the leader and an entry of its own epoch is committed. */
-  get settled(): boolean {
+  get committedInEpoch(): boolean {
     return this.lead !== null && this.commit >= this.lead.noopIndex;
   }
 

@@ -43,7 +43,7 @@ export class Cluster {
     this.random = new SeededRandom(options.seed);
     this.network = new SimNetwork(this.random, (ms, run) => this.after(ms, run));
     if (options.checkDurable !== false) {
-      this.properties.diskProbe = (id, { index, epoch }) => this.members.get(id)?.disk.holds(index, epoch) === true;
+      this.properties.diskProbe = (id, { index, epoch }) => this.members.get(id)?.disk.contains(index, epoch) === true;
     }
     const membership = createMembership(options.voters, options.learners ?? []);
     const first = kind.genesis(membership, new Uint8Array(0));
@@ -257,8 +257,8 @@ export class Cluster {
 
   /** Waits for a leader that has committed an entry of its epoch. */
   elect(withinMs = 10_000): MemberId {
-    const settled = (): boolean => this.leader !== 0n && this.engine(this.leader).status.settled;
-    this.runUntil(settled, withinMs, "an elected, settled leader");
+    const isReady = (): boolean => this.leader !== 0n && this.engine(this.leader).status.committedInEpoch;
+    this.runUntil(isReady, withinMs, "a leader that has committed in its epoch");
     return this.leader;
   }
 

@@ -8,7 +8,7 @@ import { SafetyViolation } from "../invariant-checks/violation.ts";
 import { createMembership, type Membership } from "../membership.ts";
 import { genesis } from "../raft/genesis.ts";
 import { encodeHardState, type HardState, noHardState } from "../raft/hard-state.ts";
-import { raftPeek } from "../raft/inspect.ts";
+import { raftInspector } from "../raft/inspect.ts";
 import { encodeMessage, type Message } from "../raft/messages.ts";
 import { defaultEngine, joined } from "./cluster.ts";
 
@@ -51,7 +51,7 @@ export class FakeEngine implements Engine {
       durableIndex: 0,
       firstIndex: this.base + 1,
       membership: start.snapshot?.membership ?? initialMembership,
-      settled: false,
+      committedInEpoch: false,
       transferee: 0n,
       untrusted: start.untrusted,
       diskStalled: false,
@@ -72,7 +72,7 @@ export class FakeEngine implements Engine {
 }
 
 export class FakeCluster {
-  readonly properties: Properties = new Properties({ name: "raft", inspector: raftPeek });
+  readonly properties: Properties = new Properties({ name: "raft", inspector: raftInspector });
   readonly engines: Map<MemberId, FakeEngine> = new Map();
   /** The time on every member's clock, in ms. */
   now = 0;

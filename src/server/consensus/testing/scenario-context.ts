@@ -83,8 +83,8 @@ export class ScenarioContext {
   }
 
   /**
-   * Repairs all links, members and disks, and waits up to 4 s for a settled leader. Returns the leader, or 0n if there
-   * is none.
+   * Repairs all links, members and disks, and waits up to 4 s for a leader to commit in its epoch. Returns the leader,
+   * or 0n if there is none.
    */
   stabilize(): MemberId {
     const { cluster } = this;
@@ -97,7 +97,7 @@ export class ScenarioContext {
     }
     this.waitFor(() => {
       const { leader } = cluster;
-      return leader !== 0n && cluster.engine(leader).status.settled;
+      return leader !== 0n && cluster.engine(leader).status.committedInEpoch;
     }, 4_000);
     // Run for a random time, usually long enough for a heartbeat round to establish a lease.
     cluster.run(this.random.between(0, 400));

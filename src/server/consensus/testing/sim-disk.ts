@@ -40,8 +40,8 @@ export class SimDisk {
   #perform(write: Write): void {
     if (write.snapshot !== null) {
       const { index, epoch } = write.snapshot;
-      const holds = this.entries.some((entry) => entry.index === index && entry.epoch === epoch);
-      this.entries = holds ? this.entries.filter((entry) => entry.index > index) : [];
+      const matches = this.entries.some((entry) => entry.index === index && entry.epoch === epoch);
+      this.entries = matches ? this.entries.filter((entry) => entry.index > index) : [];
     }
     if (write.truncateFrom !== null) {
       const from = write.truncateFrom;
@@ -90,7 +90,7 @@ export class SimDisk {
   }
 
   /** Returns true if the entry, or a snapshot that covers it, would survive a crash at this point. */
-  holds(index: number, epoch: number): boolean {
+  contains(index: number, epoch: number): boolean {
     if (this.snapshot !== null && this.snapshot.meta.index >= index) return true;
     const first = this.entries[0]?.index ?? 0;
     return this.entries[index - first]?.epoch === epoch;

@@ -24,7 +24,7 @@ export function afterStep(s: ZabState, commitBefore: number): void {
 }
 
 function afterCommit(s: ZabState, lead: Leadership, before: number): void {
-  if (!s.settled) return;
+  if (!s.committedInEpoch) return;
   if (before <= lead.historyIndex) {
     s.notice("info", `committed the first entry of epoch ${s.epoch}`, { index: lead.historyIndex + 1 });
     releaseParkedReads(s, lead);

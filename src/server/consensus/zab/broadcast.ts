@@ -85,9 +85,9 @@ export function onPropose(s: ZabState, from: MemberId, envelope: Envelope, m: Pr
 function onFirstPropose(s: ZabState, from: MemberId, m: Propose): boolean {
   const known = s.log.epochAt(m.prevIndex);
   // A compacted entry matches if it is committed, because every leader's history contains all committed entries.
-  const holds = known === null ? m.prevIndex <= s.commit : known === m.prevEpoch;
-  s.stream = { session: m.session, expected: 0, match: m.prevIndex, broken: !holds };
-  if (holds) return onNextPropose(s, from, s.stream, m);
+  const matches = known === null ? m.prevIndex <= s.commit : known === m.prevEpoch;
+  s.stream = { session: m.session, expected: 0, match: m.prevIndex, broken: !matches };
+  if (matches) return onNextPropose(s, from, s.stream, m);
   const index = s.log.findConflictByEpoch(m.prevIndex, m.prevEpoch);
   requestNewSession(s, from, s.stream, { index, epoch: s.log.epochAt(index) ?? 0 });
   return true;

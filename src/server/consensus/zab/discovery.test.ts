@@ -108,7 +108,7 @@ describe("a member that receives LEADERINFO", () => {
     harness.invite(2n, 2, { leads: true });
     const { sent } = harness.invite(3n, 3);
     assert.deepEqual(
-      ofType(sent, "notification").map(({ to, message }) => [to, message.settled, message.vote.leader]),
+      ofType(sent, "notification").map(({ to, message }) => [to, message.hasLeader, message.vote.leader]),
       [[3n, true, 2n]],
     );
     assert.equal(harness.engine.status.epoch, 2);

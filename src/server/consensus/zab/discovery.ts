@@ -147,7 +147,7 @@ export function onNotificationAsLeader(
   m: Notification,
 ): boolean {
   if (envelope.untrusted) return false;
-  if (!m.settled) return inviteMember(s, lead, from, envelope, 0);
+  if (!m.hasLeader) return inviteMember(s, lead, from, envelope, 0);
   return m.vote.leader !== s.id && onRefused(s, lead, from);
 }
 

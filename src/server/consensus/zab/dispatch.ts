@@ -13,7 +13,7 @@ import { onNotification } from "./election.ts";
 import { onPing, onPong } from "./heartbeat.ts";
 import { decodeMessage, type Envelope, type Message } from "./messages.ts";
 import type { ZabState } from "./state.ts";
-import { onHandOver } from "./transfer.ts";
+import { onTimeoutNow } from "./transfer.ts";
 
 /** Decodes a message, records the sender's priority and disk status, and dispatches it. */
 export function onMessage(s: ZabState, from: MemberId, bytes: Uint8Array): void {
@@ -60,8 +60,8 @@ function dispatch(s: ZabState, from: MemberId, envelope: Envelope, m: Message): 
       return onNotification(s, from, envelope, m);
     case "followerInfo":
       return onFollowerInfo(s, from, envelope, m);
-    case "handOver":
-      return onHandOver(s, from, envelope.epoch);
+    case "timeoutNow":
+      return onTimeoutNow(s, from, envelope.epoch);
     case "readRequest":
       onReadRequest(s, from, m.token, envelope);
       return true;

@@ -121,7 +121,7 @@ describe("a looking member", () => {
     const harness = new ZabHarness();
     harness.startElection();
     const vote = { leader: 3n, history: history(4, 4, 9), priority: 0 };
-    const { sent } = harness.receive(2n, { type: "notification", round: 9, vote, settled: true }, { epoch: 4 });
+    const { sent } = harness.receive(2n, { type: "notification", round: 9, vote, hasLeader: true }, { epoch: 4 });
     assert.deepEqual(
       ofType(sent, "followerInfo").map(({ to, message }) => [to, message.refuses]),
       [[3n, false]],
@@ -135,14 +135,14 @@ describe("a member that has a leader", () => {
     harness.invite(2n, 2, { leads: true });
     const response = notifications(harness.vote(3n, 3n, history(1, 1, 9)));
     assert.deepEqual(
-      response.map(([to, { settled, vote }]) => [to, settled, vote.leader]),
+      response.map(([to, { hasLeader, vote }]) => [to, hasLeader, vote.leader]),
       [[3n, true, 2n]],
     );
     assert.equal(harness.engine.status.role, "follower");
   });
 
   it("starts an election immediately if the leader's link breaks or the leader starts looking", () => {
-    for (const input of ["linkLost", "looks"] as const) {
+    for (const input of ["linkLost", "leaderLooking"] as const) {
       const harness = new ZabHarness();
       harness.invite(2n, 2, { leads: true });
       if (input === "linkLost") harness.step({ type: "linkLost", peer: 2n });

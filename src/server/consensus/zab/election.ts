@@ -140,7 +140,7 @@ function broadcastVote(s: ZabState): void {
 }
 
 function sendVote(s: ZabState, to: MemberId): void {
-  s.send(to, { type: "notification", round: s.round, vote: s.vote, settled: false });
+  s.send(to, { type: "notification", round: s.round, vote: s.vote, hasLeader: false });
 }
 
 /**
@@ -161,7 +161,7 @@ export function sendCurrentLeader(s: ZabState, to: MemberId): void {
   const leader = s.lead !== null ? s.id : s.joinedLeader;
   if (leader === 0n) return;
   const vote = { leader, history: s.history, priority: s.priorities.get(leader) ?? 0 };
-  s.send(to, { type: "notification", round: s.round, vote, settled: true });
+  s.send(to, { type: "notification", round: s.round, vote, hasLeader: true });
 }
 
 /**
@@ -170,7 +170,7 @@ export function sendCurrentLeader(s: ZabState, to: MemberId): void {
  */
 export function onNotification(s: ZabState, from: MemberId, envelope: Envelope, m: Notification): boolean {
   if (envelope.untrusted) return false;
-  if (m.settled) return onSettled(s, from, m.vote.leader);
+  if (m.hasLeader) return onPeerHasLeader(s, from, m.vote.leader);
   if (isBoundToLeader(s, from)) {
     sendCurrentLeader(s, from);
     return true;
@@ -182,7 +182,7 @@ export function onNotification(s: ZabState, from: MemberId, envelope: Envelope, 
     // This member is not a voter in its own membership, but that may be stale, so it echoes a vote that it would
     // support.
     if (!isUpToDate(s, m.vote)) return false;
-    s.send(from, { type: "notification", round: m.round, vote: m.vote, settled: false });
+    s.send(from, { type: "notification", round: m.round, vote: m.vote, hasLeader: false });
     return true;
   }
   if (s.role !== "preCandidate") startLooking(s, `${formatId(from)} started an election`, m.round);
@@ -255,7 +255,7 @@ export function epochToPrepare(s: ZabState): number | null {
 }
 
 /** Handles a notification from a peer that already has a leader. */
-function onSettled(s: ZabState, from: MemberId, leader: MemberId): boolean {
+function onPeerHasLeader(s: ZabState, from: MemberId, leader: MemberId): boolean {
   if (s.lead !== null || s.leader !== 0n) return false;
   s.ballots.delete(from);
   // Ask that leader to admit this member. The request is rate-limited, because several peers may name the same leader.

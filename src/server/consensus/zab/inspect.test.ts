@@ -11,7 +11,7 @@ const epoch = 2 ** 40 + 3;
 const envelope: Envelope = { epoch, incarnation: 9, priority: -1, untrusted: true, stalled: false, leads: false };
 const firstPiece = (message: Message, leads = false): Uint8Array =>
   encodeMessage({ ...envelope, leads }, message)[0] as Uint8Array;
-const defaults = { vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 } as const;
+const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 } as const;
 const largeIndex = 2 ** 45 + 7;
 
 describe("inspecting Zab messages and state", () => {
@@ -22,21 +22,21 @@ describe("inspecting Zab messages and state", () => {
     const cases: [Message, Partial<InspectedMessage>][] = [
       [
         { type: "ackEpoch", session: 1, history, counts: true },
-        { vote: "receiver", holds: largeIndex, holdsEpoch: 3 },
+        { vote: "receiver", durableIndex: largeIndex, durableIndexEpoch: 3 },
       ],
       [
         { type: "ackEpoch", session: 1, history, counts: false },
-        { holds: largeIndex, holdsEpoch: 3 },
+        { durableIndex: largeIndex, durableIndexEpoch: 3 },
       ],
       [{ type: "leaderInfo", session: 1, transfer: true }, { vote: "sender" }],
       [
         { type: "propose", ...stream, prevIndex: largeIndex, entries: [command(2, 8), command(2, 9)] },
         { lastEntry: largeIndex + 2 },
       ],
-      [{ type: "ack", session: 1, ok: true, adopted: true, position }, { holds: largeIndex }],
+      [{ type: "ack", session: 1, ok: true, adopted: true, position }, { durableIndex: largeIndex }],
       [{ type: "ack", session: 1, ok: false, adopted: false, position }, {}],
       [{ type: "pong", session: 1, round: 2, sentAt: 0.5, promiseMs: 900 }, { promiseMs: 900 }],
-      [{ type: "handOver" }, {}],
+      [{ type: "timeoutNow" }, {}],
     ];
     for (const [message, fields] of cases) {
       assert.deepEqual(zabInspector.message(firstPiece(message)), {

@@ -47,18 +47,18 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const leads = ((bytes[3] as number) & 4) !== 0;
   const epoch = u53(bytes, 12);
   const body = headerSize;
-  const fields = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
+  const fields = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
   switch (type) {
     case "leaderInfo":
       return leads ? fields : { ...fields, vote: "sender" };
     case "ackEpoch": {
       const vote = flag ? "receiver" : null;
-      return { ...fields, vote, holdsEpoch: u53(bytes, body + 12), holds: u53(bytes, body + 20) };
+      return { ...fields, vote, durableIndexEpoch: u53(bytes, body + 12), durableIndex: u53(bytes, body + 20) };
     }
     case "propose":
       return { ...fields, lastEntry: u53(bytes, body + 16) + u32(bytes, body + 40) };
     case "ack":
-      return flag ? { ...fields, holds: u53(bytes, body + 4) } : fields;
+      return flag ? { ...fields, durableIndex: u53(bytes, body + 4) } : fields;
     case "pong":
       return { ...fields, promiseMs: u32(bytes, body + 20) };
     default:

@@ -48,7 +48,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     type: fc.constant("notification" as const),
     round: nat,
     vote: plain({ leader: id, history, priority: i32 }),
-    settled: fc.boolean(),
+    hasLeader: fc.boolean(),
   }),
   plain({ type: fc.constant("followerInfo" as const), session: u32, refuses: fc.boolean() }),
   plain({ type: fc.constant("leaderInfo" as const), session: u32, transfer: fc.boolean() }),
@@ -67,7 +67,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     trusted: fc.boolean(),
   }),
   plain({ type: fc.constant("pong" as const), session: u32, round: nat, sentAt: time, promiseMs: u32 }),
-  plain({ type: fc.constant("handOver" as const) }),
+  plain({ type: fc.constant("timeoutNow" as const) }),
   plain({ type: fc.constant("readRequest" as const), token: nat }),
   plain({ type: fc.constant("readResponse" as const), token: nat, index: nat, ok: fc.boolean() }),
 );

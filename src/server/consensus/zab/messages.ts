@@ -6,7 +6,7 @@
  *     epoch   = the sender's accepted epoch; for a leader or prospective leader, its own epoch
  *     history = current epoch u64 | last entry's epoch u64 | last entry's index u64
  *
- *     1 notification  round u64 | leader u64 | priority i32 | history           flags 1: settled (not looking)
+ *     1 notification  round u64 | leader u64 | priority i32 | history           flags 1: hasLeader (not looking)
  *     2 followerInfo  session u32                              flags 1: refuses the receiver's epoch
  *     3 leaderInfo    session u32                              flags 1: leadership transfer
  *     4 ackEpoch      session u32 | history                    flags 1: counts towards the quorum
@@ -17,7 +17,7 @@
  *     7 ping          session u32 | to incarnation u32 | round u64 | sent f64 | commit index u64 | commit epoch u64
  *                     | expect u64                             flags 1: response requested | 2: trusted again
  *     8 pong          session u32 | round u64 | sent f64 | promise ms u32
- *     9 handOver      -
+ *     9 timeoutNow    -
  *    10 readRequest   token u64
  *    11 readResponse  token u64 | index u64                    flags 1: ok
  *
@@ -62,7 +62,7 @@ export interface Notification {
   readonly round: number;
   readonly vote: Vote;
   /** True if the sender is not looking. `vote` then names its leader or prospective leader. */
-  readonly settled: boolean;
+  readonly hasLeader: boolean;
 }
 
 export interface AckEpoch {
@@ -146,7 +146,7 @@ export type Message =
   | Ack
   | Ping
   | Pong
-  | { readonly type: "handOver" }
+  | { readonly type: "timeoutNow" }
   | { readonly type: "readRequest"; readonly token: number }
   | { readonly type: "readResponse"; readonly token: number; readonly index: number; readonly ok: boolean };
 
@@ -164,7 +164,7 @@ export const typeNumbers: { readonly [T in Message["type"]]: number } = {
   ack: 6,
   ping: 7,
   pong: 8,
-  handOver: 9,
+  timeoutNow: 9,
   readRequest: 10,
   readResponse: 11,
 };
@@ -174,7 +174,7 @@ const knownFlags: { readonly [number: number]: number } = {
   [typeNumbers.ack]: 3,
   [typeNumbers.ping]: 3,
   [typeNumbers.pong]: 0,
-  [typeNumbers.handOver]: 0,
+  [typeNumbers.timeoutNow]: 0,
   [typeNumbers.readRequest]: 0,
 };
 
@@ -197,7 +197,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     case "propose":
       return encodePropose(envelope, message);
     case "notification": {
-      const writer = writeHeader(envelope, type, message.settled ? 1 : 0, 44);
+      const writer = writeHeader(envelope, type, message.hasLeader ? 1 : 0, 44);
       writer.u53(message.round);
       writer.memberId(message.vote.leader);
       writer.i32(message.vote.priority);
@@ -243,7 +243,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       writer.u32(message.promiseMs);
       return [writer.finish()];
     }
-    case "handOver":
+    case "timeoutNow":
       return [writeHeader(envelope, type, 0, 0).finish()];
     case "readRequest": {
       const writer = writeHeader(envelope, type, 0, 8);
@@ -315,7 +315,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, epoch: numb
     case typeNumbers.notification:
       return {
         type: "notification",
-        settled: flag,
+        hasLeader: flag,
         round: reader.u53(),
         vote: { leader: reader.memberId(), priority: reader.i32(), history: readHistory(reader) },
       };
@@ -353,8 +353,8 @@ function decodeBody(reader: ByteReader, type: number, flags: number, epoch: numb
         sentAt: reader.f64(),
         promiseMs: reader.u32(),
       };
-    case typeNumbers.handOver:
-      return { type: "handOver" };
+    case typeNumbers.timeoutNow:
+      return { type: "timeoutNow" };
     case typeNumbers.readRequest:
       return { type: "readRequest", token: reader.u53() };
     case typeNumbers.readResponse:

@@ -40,8 +40,8 @@ describe("read index", () => {
     harness.lead();
     assert.equal(ofType(read(harness).sent, "ping").length, 0);
     harness.sync();
-    const settled = harness.ack(2n, 2);
-    assert.deepEqual(pong(harness, 2n, settled).reads, [{ id: 1, index: 2 }]);
+    const firstCommit = harness.ack(2n, 2);
+    assert.deepEqual(pong(harness, 2n, firstCommit).reads, [{ id: 1, index: 2 }]);
   });
 
   it("is granted immediately by a single-voter leader, and refused by a prospective leader", () => {

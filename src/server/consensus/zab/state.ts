@@ -117,7 +117,7 @@ export class ZabState extends EngineState<Leadership> {
   }
 
   /** True if this member is the leader and has committed an entry of its own epoch. */
-  get settled(): boolean {
+  get committedInEpoch(): boolean {
     const { leading } = this;
     return leading !== null && this.commit > leading.historyIndex;
   }
@@ -152,7 +152,7 @@ export class ZabState extends EngineState<Leadership> {
   }
 
   sendTakeOver(to: MemberId): void {
-    this.send(to, { type: "handOver" });
+    this.send(to, { type: "timeoutNow" });
   }
 
   describe(): string {

@@ -23,7 +23,7 @@ const pairs: fc.Arbitrary<Pair> = fc
     common: fc.array(fc.nat(2), { minLength: 1, maxLength: 6 }),
     // The log that has extra entries in the last common epoch. If both had them, they would be part of the common
     // prefix.
-    extendedLog: fc.constantFrom("leader", "follower", "nobody"),
+    extendedLog: fc.constantFrom("leader", "follower", "neither"),
     more: fc.nat(3),
     // Each later epoch appears in only one of the logs: which one, and with how many entries.
     later: fc.array(fc.record({ onLeader: fc.boolean(), entries: fc.integer({ min: 1, max: 4 }) }), { maxLength: 6 }),
@@ -32,7 +32,7 @@ const pairs: fc.Arbitrary<Pair> = fc
     let epoch = 1;
     const common = steps.map((step, i) => (i === 0 ? epoch : (epoch += step)));
     const tails: Record<"leader" | "follower", number[]> = { leader: [], follower: [] };
-    if (extendedLog !== "nobody") tails[extendedLog].push(...Array.from({ length: more }, () => epoch));
+    if (extendedLog !== "neither") tails[extendedLog].push(...Array.from({ length: more }, () => epoch));
     for (const { onLeader, entries } of later) {
       epoch++;
       tails[onLeader ? "leader" : "follower"].push(...Array.from({ length: entries }, () => epoch));

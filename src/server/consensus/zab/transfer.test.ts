@@ -11,10 +11,10 @@ describe("leadership transfer", () => {
     const harness = new ZabHarness();
     harness.settle();
     harness.propose();
-    assert.equal(ofType(transfer(harness, 2n).sent, "handOver").length, 0);
+    assert.equal(ofType(transfer(harness, 2n).sent, "timeoutNow").length, 0);
     assert.equal(harness.engine.status.transferee, 2n);
     assert.equal(harness.propose().refused[0]?.reason, "transferring leadership");
-    const [request] = ofType(harness.ack(2n, 3).sent, "handOver");
+    const [request] = ofType(harness.ack(2n, 3).sent, "timeoutNow");
     assert.equal(request?.to, 2n);
   });
 
@@ -48,16 +48,16 @@ describe("leadership transfer", () => {
     harness.invite(2n, 2, { leads: true });
     harness.sync();
     assert.equal(
-      harness.receive(3n, { type: "handOver" }, { epoch: 2 }).sent.length,
+      harness.receive(3n, { type: "timeoutNow" }, { epoch: 2 }).sent.length,
       0,
       "ignores a request from a non-leader",
     );
     assert.equal(
-      harness.receive(2n, { type: "handOver" }, { epoch: 1 }).sent.length,
+      harness.receive(2n, { type: "timeoutNow" }, { epoch: 1 }).sent.length,
       0,
       "ignores a request from another epoch",
     );
-    const { sent } = harness.receive(2n, { type: "handOver" }, { epoch: 2 });
+    const { sent } = harness.receive(2n, { type: "timeoutNow" }, { epoch: 2 });
     assert.deepEqual(
       ofType(sent, "leaderInfo").map(({ message, envelope }) => [message.transfer, envelope.epoch]),
       [

@@ -26,7 +26,7 @@ export function resign(s: ZabState, lead: Leadership, reason: string): void {
 }
 
 /** Handles the leader's request to take over leadership. Returns false if the request is ignored. */
-export function onHandOver(s: ZabState, from: MemberId, epoch: number): boolean {
+export function onTimeoutNow(s: ZabState, from: MemberId, epoch: number): boolean {
   if (epoch !== s.epoch || s.lead !== null || s.joinedLeader !== from || !canCampaign(s)) return false;
   startDiscovery(s, s.epoch + 1, true, `requested by ${formatId(from)} (leadership transfer)`);
   return true;

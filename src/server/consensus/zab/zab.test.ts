@@ -40,7 +40,7 @@ describe("Zab engine startup", () => {
     const harness = new ZabHarness({ voters: [1n] });
     harness.tick(1);
     for (let i = 0; i < 3; i++) harness.sync();
-    assert.deepEqual([harness.engine.status.role, harness.engine.status.settled], ["leader", true]);
+    assert.deepEqual([harness.engine.status.role, harness.engine.status.committedInEpoch], ["leader", true]);
   });
 
   it("rejects invalid options and limits with a CONFIG error that names them", () => {
@@ -118,7 +118,7 @@ describe("a Zab engine's assertions", () => {
         type: fc.constant("notification" as const),
         round: nat,
         vote: fc.record({ leader: fc.bigInt(0n, 4n), history, priority: nat }),
-        settled: fc.boolean(),
+        hasLeader: fc.boolean(),
       }),
       fc.record({ type: fc.constant("followerInfo" as const), session: nat, refuses: fc.boolean() }),
       fc.record({ type: fc.constant("leaderInfo" as const), session: nat, transfer: fc.boolean() }),
@@ -149,7 +149,7 @@ describe("a Zab engine's assertions", () => {
         sentAt: nat,
         promiseMs: nat,
       }),
-      fc.record({ type: fc.constant("handOver" as const) }),
+      fc.record({ type: fc.constant("timeoutNow" as const) }),
       fc
         .record({
           type: fc.constant("propose" as const),

@@ -126,7 +126,7 @@ export class PaxosHarness {
     for (const from of supporters) {
       if (this.engine.status.role !== "preCandidate") break;
       const requestedRound = this.engine.status.epoch + 1;
-      effects = this.receive(from, { type: "surveyResponse", requestedRound, granted: true }, envelope);
+      effects = this.receive(from, { type: "preVoteResponse", requestedRound, granted: true }, envelope);
     }
     return effects;
   }

@@ -257,8 +257,8 @@ export class ScriptedCluster {
    */
   #setDiskChecks(enabled: boolean): void {
     if (this.#properties === null) return;
-    const holds: DiskProbe = (id, { index, epoch }) => this.members.get(id)?.disk.holds(index, epoch) === true;
-    this.#properties.diskProbe = enabled ? holds : null;
+    const probe: DiskProbe = (id, { index, epoch }) => this.members.get(id)?.disk.contains(index, epoch) === true;
+    this.#properties.diskProbe = enabled ? probe : null;
   }
 
   /** Queues a packet for delivery to its receiver. */

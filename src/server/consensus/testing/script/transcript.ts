@@ -4,8 +4,8 @@ import type { Clients } from "./clients.ts";
 import { formatEntries, formatEntry, formatPosition, type ProtocolFormat } from "./format.ts";
 
 /**
- * How much is recorded. "nonPeriodic" omits periodic messages such as heartbeats. "nothing" records no events, so a step shows
- * only the resulting status changes.
+ * How much is recorded. "nonPeriodic" omits periodic messages such as heartbeats. "nothing" records no events, so a
+ * step shows only the resulting status changes.
  */
 export type Detail = "everything" | "nonPeriodic" | "nothing";
 
@@ -65,10 +65,9 @@ function formatWrite({ write }: Effects, format: ProtocolFormat): string | null 
 
 /** Formats a status, such as `leader in epoch 2, last index 5, commit 4`. */
 export function formatStatus(status: Status): string {
-  const { role, leader, epoch, lastIndex, commit, settled, untrusted, diskStalled } = status;
+  const { role, leader, epoch, lastIndex, commit, committedInEpoch, untrusted, diskStalled } = status;
   const roleText = role === "follower" ? (leader === 0n ? "follower with no leader" : `follower of ${leader}`) : role;
-  const flags = `${role === "leader" && !settled ? ", no commit in epoch" : ""}${untrusted ? ", untrusted" : ""}${
-    diskStalled ? ", disk stalled" : ""
-  }`;
+  const noCommit = role === "leader" && !committedInEpoch ? ", no commit in epoch" : "";
+  const flags = `${noCommit}${untrusted ? ", untrusted" : ""}${diskStalled ? ", disk stalled" : ""}`;
   return `${roleText} in epoch ${epoch}, last index ${lastIndex}, commit ${commit}${flags}`;
 }

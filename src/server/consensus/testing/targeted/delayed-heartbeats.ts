@@ -6,7 +6,7 @@
  * A lease measured from the arrival of a response would outlast the followers' promises. The delayed responses also
  * must not confirm a read that started after a new leader was elected.
  */
-import { isInCategory } from "../message-parts.ts";
+import { isInCategory } from "../message-categories.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
 
 export function delayedHeartbeats(context: ScenarioContext): void {

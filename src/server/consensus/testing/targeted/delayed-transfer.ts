@@ -2,7 +2,7 @@
  * Transfers leadership while reads are in flight, and delays the transfer message. It may arrive after the leader has
  * aborted the transfer, and the leader does not learn of the election that follows.
  */
-import { isInCategory } from "../message-parts.ts";
+import { isInCategory } from "../message-categories.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
 
 export function delayedTransfer(context: ScenarioContext): void {
@@ -13,7 +13,7 @@ export function delayedTransfer(context: ScenarioContext): void {
   const delayMs = random.chance(0.3) ? random.between(0, 200) : random.between(950, 2200);
   let deliveredAt = Number.POSITIVE_INFINITY;
   cluster.network.extraDelayMs = (from, _to, { type }) => {
-    if (!isInCategory("handOver", type)) return 0;
+    if (!isInCategory("transfer", type)) return 0;
     if (from === leader) deliveredAt = Math.min(deliveredAt, cluster.time + delayMs);
     return delayMs;
   };

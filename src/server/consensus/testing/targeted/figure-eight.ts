@@ -4,7 +4,7 @@
  * after another.
  */
 import type { MemberId } from "../../../../environment.ts";
-import { isInCategory } from "../message-parts.ts";
+import { isInCategory } from "../message-categories.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
 
 export function figureEight(context: ScenarioContext): void {

@@ -2,7 +2,7 @@
  * Delays responses to a member until after it has restarted and sent the same requests again. If request IDs restart
  * from 1 in each incarnation, a stale response is mistaken for a current one (etcd-io/etcd#20418).
  */
-import { isInCategory } from "../message-parts.ts";
+import { isInCategory } from "../message-categories.ts";
 import type { ScenarioContext } from "../scenario-context.ts";
 
 export function preRestartResponses(context: ScenarioContext): void {

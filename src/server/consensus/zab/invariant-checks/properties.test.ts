@@ -102,7 +102,7 @@ class FakeGroup {
   }
 
   send(id: MemberId, to: MemberId, type: string, epoch: number): void {
-    const message = { type, epoch, vote: null, lastEntry: 0, holds: 0, holdsEpoch: null, promiseMs: 0 };
+    const message = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
     for (const property of this.properties) property.messageSeen?.(this.#of(id).member, to, message);
   }
 }

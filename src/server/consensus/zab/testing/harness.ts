@@ -151,7 +151,7 @@ export class ZabHarness {
     round = 1,
     envelope: Partial<Envelope> = {},
   ): HarnessEffects {
-    const message = { type: "notification", round, vote: { leader, history, priority: 0 }, settled: false } as const;
+    const message = { type: "notification", round, vote: { leader, history, priority: 0 }, hasLeader: false } as const;
     return this.receive(from, message, { epoch: history.epoch, ...envelope });
   }
 

@@ -13,8 +13,8 @@ import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
  * The acceptors' reports are inconsistent, because of disk corruption or a protocol violation. The candidate must not
  * become leader.
  */
-export class ReportsContradict extends Error {
-  override readonly name = "ReportsContradict";
+export class ConflictingReportsError extends Error {
+  override readonly name = "ConflictingReportsError";
 }
 
 /** One acceptor's open slots, starting at the first, with null for a hole. Reports may differ in length. */
@@ -26,7 +26,7 @@ const emptyData = new Uint8Array(0);
  * @param first the first open slot: all before it are decided.
  * @param minEpoch the epoch of the last decided entry.
  * @param reports the reports of a phase 1 quorum, each starting at `first`.
- * @throws ReportsContradict if a round has two values in a slot, or its values' epochs decrease.
+ * @throws ConflictingReportsError if a round has two values in a slot, or its values' epochs decrease.
  */
 export function choose(first: number, minEpoch: number, reports: readonly Report[]): Entry[] {
   const length = Math.max(0, ...reports.map((report) => report.length));
@@ -43,7 +43,7 @@ export function choose(first: number, minEpoch: number, reports: readonly Report
   }
   const monotonic = dropDecreasingEpochs(highest, minEpoch);
   if (monotonic === null)
-    throw new ReportsContradict(`epochs decrease among one leader's values: ${formatSlots(highest)}`);
+    throw new ConflictingReportsError(`epochs decrease among one leader's values: ${formatSlots(highest)}`);
   const change = monotonic.findIndex((slot) => slot?.entry.kind === EntryKind.membership);
   if (change >= 0) monotonic.length = change + 1;
   while (monotonic.length > 0 && monotonic.at(-1) === null) monotonic.pop();
@@ -66,7 +66,7 @@ function assertSameValue(a: Accepted, b: Accepted): void {
     return;
   }
   const { index } = a.entry;
-  throw new ReportsContradict(
+  throw new ConflictingReportsError(
     `slot ${index} has two values of round ${a.round}: epoch ${a.entry.epoch}, kind ${a.entry.kind} and epoch ${b.entry.epoch}, kind ${b.entry.kind}`,
   );
 }

@@ -4,9 +4,9 @@ import fc from "fast-check";
 import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { SeededRandom } from "../random.ts";
-import { choose, type Report, sameValue } from "./choice.ts";
 import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import { change, command, noop } from "./testing/harness.ts";
+import { choose, type Report, sameValue } from "./value-selection.ts";
 
 const accepted = (entry: Entry, round: number): Accepted => ({ entry, round });
 const names = (entries: readonly Entry[]): string[] =>
@@ -70,9 +70,9 @@ describe("a new leader's values", () => {
 });
 
 /**
- * A model of Paxos over a few slots that uses only choice.ts and monotonic-epochs.ts. Acceptors receive an arbitrary
- * subset of the messages of successive leaders, in any order. A value is chosen once a phase 2 quorum has accepted it,
- * and all earlier slots, in one round.
+ * A model of Paxos over a few slots that uses only value-selection.ts and monotonic-epochs.ts. Acceptors receive an
+ * arbitrary subset of the messages of successive leaders, in any order. A value is chosen once a phase 2 quorum has
+ * accepted it, and all earlier slots, in one round.
  */
 class Synod {
   readonly #random: SeededRandom;

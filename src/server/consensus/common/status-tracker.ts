@@ -5,16 +5,16 @@ import type { Membership } from "../membership.ts";
 /** The status fields whose changes the replica reacts to. Commit and apply progress is reported separately. */
 export type TrackedStatus = Pick<
   Status,
-  "role" | "leader" | "epoch" | "membership" | "settled" | "transferee" | "untrusted" | "diskStalled"
+  "role" | "leader" | "epoch" | "membership" | "committedInEpoch" | "transferee" | "untrusted" | "diskStalled"
 >;
 
 /** Detects changes in the status fields that the replica reacts to. */
-export class StatusWatch {
+export class StatusTracker {
   #role: Role | null = null;
   #leader: MemberId = 0n;
   #epoch = 0;
   #membership: Membership | null = null;
-  #settled = false;
+  #committedInEpoch = false;
   #transferee: MemberId = 0n;
   #untrusted = false;
   #diskStalled = false;
@@ -26,7 +26,7 @@ export class StatusWatch {
       s.leader === this.#leader &&
       s.epoch === this.#epoch &&
       s.membership === this.#membership &&
-      s.settled === this.#settled &&
+      s.committedInEpoch === this.#committedInEpoch &&
       s.transferee === this.#transferee &&
       s.untrusted === this.#untrusted &&
       s.diskStalled === this.#diskStalled
@@ -37,7 +37,7 @@ export class StatusWatch {
     this.#leader = s.leader;
     this.#epoch = s.epoch;
     this.#membership = s.membership;
-    this.#settled = s.settled;
+    this.#committedInEpoch = s.committedInEpoch;
     this.#transferee = s.transferee;
     this.#untrusted = s.untrusted;
     this.#diskStalled = s.diskStalled;

@@ -5,9 +5,9 @@
 
 const categories = {
   /** A request to be elected leader. */
-  candidacy: ["vote", "preVote", "prepare", "survey", "leaderInfo"],
+  candidacy: ["vote", "preVote", "prepare", "leaderInfo"],
   /** The leader's request that the receiver take over leadership. */
-  handOver: ["timeoutNow", "handOver"],
+  transfer: ["timeoutNow"],
   /** A heartbeat response, which leases and reads depend on. */
   heartbeatResponse: ["heartbeatResponse", "pong"],
   acknowledgement: ["appendResponse", "accepted", "ack"],
