@@ -100,6 +100,7 @@ describe("a membership change", () => {
       ]),
     );
     cluster.run(1.5);
+    assert.deepEqual(cluster.engine(leader).status.membership.outgoing, [1n, 2n, 3n], "the leader crashes while joint");
     cluster.crash(leader);
     const next = cluster.elect();
     cluster.run(500);
@@ -107,5 +108,10 @@ describe("a membership change", () => {
     cluster.run(1_000);
     const { outgoing } = cluster.engine(next).status.membership;
     assert.equal(outgoing.length, 0);
+    const voters = [1n, 2n, 3n, 4n, 5n];
+    for (const id of voters) {
+      const { membership } = cluster.engine(id).status;
+      assert.deepEqual([membership.voters, membership.outgoing], [voters, []], `the membership on ${id}`);
+    }
   });
 });

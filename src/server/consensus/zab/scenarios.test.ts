@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId } from "../../../environment.ts";
+import { EntryKind } from "../engine.ts";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { decodeHardState } from "./hard-state.ts";
 import { zabKind, zabWith } from "./kind.ts";
@@ -144,11 +145,16 @@ describe("a follower that is ahead", () => {
     cluster.run(10);
     cluster.crash(second);
     cluster.heal();
+    const valuesOnDisk = (id: MemberId): number[] =>
+      cluster.member(id).disk.entries.flatMap(({ kind, data }) => (kind === EntryKind.command ? [...data] : []));
+    assert.deepEqual([valuesOnDisk(first), valuesOnDisk(second)], [[7, 8, 9], [5]], "both logs have diverged");
     cluster.start(first);
     const third = cluster.elect();
-    proposeValues(cluster, third, 6);
+    const [call = 0] = proposeValues(cluster, third, 6);
     cluster.start(second);
     assertConverges(cluster);
+    assert.ok(cluster.isCommitted(call));
+    for (const id of three) assert.deepEqual(valuesOnDisk(id), [6], `${id} has no unreplicated entry left`);
   });
 
   it("wins the election if it is in the quorum, and commits the entries that only it had", () => {
