@@ -23,7 +23,7 @@ const history = { epoch: 2, last: position };
 
 /** The fields of every envelope and message type. An encoder reads those that it needs. */
 const FIELDS = {
-  ...all(["incarnation", "toIncarnation", "priority", "session", "token", "counter", "expect", "beat", "reply"], 1),
+  ...all(["incarnation", "toIncarnation", "priority", "session", "token", "counter", "beat", "reply"], 1),
   ...all(["prevEpoch", "lastEpoch", "hintEpoch", "commitEpoch", "phase2", "parts", "sentAt", "promiseMs"], 2),
   ...all(["epoch", "round", "proposedEpoch", "requestedRound"], 3),
   ...all(["index", "prevIndex", "lastIndex", "hintIndex", "commitIndex", "commit", "decided", "held"], 4),
@@ -31,6 +31,7 @@ const FIELDS = {
   ...all(["ok", "granted", "wantsResponse", "trusted", "hasLeader", "counts", "adopted", "leads"], true),
   ...all(["untrusted", "stalled", "transfer", "refuses", "newLeader"], false),
   part: 1,
+  expectedCount: 1,
   entries,
   position,
   history,
