@@ -77,7 +77,7 @@ async function transfer(
         const attempt = recorder.begin(incarnation, tx.name);
         last = attempt;
         for (const move of moves) await applyMove(move, participants.of(tx, move.participant, locking), attempt);
-        if (fails) throw new QuorateError("REFUSED", GrpcStatus.aborted, "injected failure");
+        if (fails) throw new QuorateError("REFUSED", GrpcStatus.aborted, "injected user failure");
         // With pessimistic locks, the others may be waiting for this transaction.
         if (locking.locking !== "pessimistic") await beforePrepare?.();
       },
